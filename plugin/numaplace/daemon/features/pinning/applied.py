@@ -1,4 +1,4 @@
-"""Checks updates in the containers' cgroups: the runtime does not report one that it lost or that failed."""
+"""Verifies cpuset updates in the containers' cgroups, because the runtime reports no lost or failed one."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from numaplace.util.threads import in_thread
 
 
 async def other_cpus(containers: Iterable[Running], *, sysfs: Path, all_cpus: str) -> Mapping[str, str]:
-    """Return, by container id, the cgroup's CPUs where they differ. Invisible cgroups are skipped."""
+    """Return, by container id, the CPUs of each cgroup that lacks the intended cpuset.
+
+    Containers whose cgroup cannot be read are skipped.
+    """
     wanted = [
         (running.id, running.container.cgroups_path, running.cpus or all_cpus) for running in containers
     ]

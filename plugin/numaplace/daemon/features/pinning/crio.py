@@ -1,4 +1,8 @@
-"""What containers have now, where the runtime shows what they were created with: CRI-O after its restart."""
+"""Finds containers' current resources when CRI-O reports outdated ones.
+
+After its restart, CRI-O reports the resources that each container was created with, without later updates.
+The current values are then read from the containers' cgroups.
+"""
 
 from __future__ import annotations
 
@@ -19,20 +23,24 @@ from numaplace.util.threads import in_thread
 
 _CREATED = "io.kubernetes.cri-o.Created"
 _OWN_QUOTA = "cpu-quota.crio.io"
-"""With this annotation CRI-O lifts the quota itself, also of a container that shares its CPUs."""
+"""With this annotation, CRI-O itself removes the CFS quota, also for a container with shared CPUs."""
 _WORKLOAD = "target.workload.openshift.io/"
 
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """Containers with what they have ``now``. Of the ``old`` ones it is known only what they began with."""
+    """The runtime's containers, divided by how current their resources are.
+
+    Those in ``now`` have their current resources. For those in ``old``, only the resources at creation are
+    known.
+    """
 
     now: Sequence[Container]
     old: Sequence[Container] = ()
 
 
 async def as_they_run(runtime: Runtime, containers: Sequence[Container], *, sysfs: Path) -> Shown:
-    """Return the containers that a runtime shows with what they have, by their cgroups if it forgets it."""
+    """Return the containers with their current resources, from the cgroups if the runtime forgets updates."""
     if not runtime.forgets_updates:
         return Shown(containers)
     return await in_thread(partial(_look, sysfs, containers), name="cgroups of containers")
@@ -50,10 +58,11 @@ def _look(sysfs: Path, containers: Sequence[Container]) -> Shown:
 
 
 def _with(container: Container, now: Limits) -> Resources:
-    """Return a container's resources with what its cgroup says.
+    """Return a container's resources, updated from its cgroup.
 
-    The kernel does not keep the shares exactly. They follow the limit where the two were equal: no resize
-    changes the class of a pod. Where the quota is lifted, the limit is the number of CPUs.
+    The kernel does not store the CPU shares exactly, so they are derived. If the request equalled the limit
+    at creation, it still does, because a resize cannot change a pod's QoS class. If the quota was removed for
+    exclusive CPUs, the limit is the number of those CPUs.
     """
     created = container.resources
     shares, quota, period = created.cpu_shares, now.cpu_quota, now.cpu_period
@@ -78,9 +87,11 @@ def is_partitioned(pod: Pod) -> bool:
 
 
 def since_creation(shown: Shown) -> list[Container]:
-    """Return the containers; the old ones with what may be left of the CPUs that they were created with.
+    """Return all containers, with a best guess of the exclusive CPUs of those whose cgroup is unreadable.
 
-    Exclusive CPUs that one has given back since may have gone to others, that were created later.
+    Such a container may have released CPUs since its creation, and newer containers may have got them. So it
+    keeps only those of its original CPUs that no other container is known to have, and no newer one was
+    created with.
     """
     found = list(shown.now)
     taken = frozenset[int]().union(*(parse_cpulist(one.resources.cpus) for one in found if _is_alone(one)))
@@ -90,7 +101,7 @@ def since_creation(shown: Shown) -> list[Container]:
             continue
         left = parse_cpulist(one.resources.cpus) - taken
         taken |= left
-        # Without any it is placed anew.
+        # A container without any CPUs left loses its annotation, so that it is placed again.
         annotations = one.annotations if left else {}
         found.append(
             replace(one, resources=replace(one.resources, cpus=ranges(left)), annotations=annotations)
@@ -105,7 +116,7 @@ def _is_alone(container: Container) -> bool:
 
 
 def _created_at(container: Container) -> float:
-    """Return when a container of CRI-O was created; 0 if it does not say so."""
+    """Return the Unix time at which CRI-O created the container, or 0 if it is not annotated."""
     with suppress(ValueError):
         return datetime.fromisoformat(container.annotations.get(_CREATED, "")).timestamp()
     return 0.0

@@ -1,4 +1,7 @@
-"""The devices that a container holds already: ours, other device plugins', and those of ResourceClaims."""
+"""Finds the devices that a container holds, and their NUMA nodes.
+
+The devices can come from numaplace, from other device plugins, or from ResourceClaims.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,10 @@ from numaplace.daemon.preference.decider import ClaimSource
 from numaplace.util.errors import PeerError
 
 LIST_SECONDS = 0.4
-"""An answer to the runtime may take a second; without a List or a claim it is given from what is known."""
+"""The wait for a List and for claims. A response to the runtime may take one second in total.
+
+After this time, the response uses the last known state.
+"""
 
 CHECKPOINT_SECONDS = 0.2
 
@@ -44,7 +50,7 @@ class Lists(Protocol):
 
 
 class Checkpoint(Protocol):
-    """The kubelet's own record (``adapters.kubelet.checkpoint``)."""
+    """The kubelet's checkpoint of allocated devices (``adapters.kubelet.checkpoint``)."""
 
     @property
     def containers(self) -> WrittenDevices | None: ...
@@ -53,10 +59,10 @@ class Checkpoint(Protocol):
 
 
 class DeviceNodes:
-    """``ours`` are the resources that we serve. ``claims`` is ``None`` without an API server.
+    """Looks up containers' devices in the PodResources List, the kubelet's checkpoint and the claims.
 
-    PodResources lists no init containers, and nobody while the kubelet is away: what it does not show is
-    looked up in the kubelet's checkpoint.
+    The List omits init containers, and is unavailable while the kubelet is down. The checkpoint fills those
+    gaps. ``ours`` returns the resources that numaplace serves. ``claims`` is ``None`` without an API server.
     """
 
     def __init__(
@@ -83,14 +89,14 @@ class DeviceNodes:
             await self._claims.started(timeout_seconds=START_SECONDS)
 
     async def refresh(self, containers: Sequence[tuple[Pod, str]], *, always: bool = False) -> bool:
-        """Read the devices that these containers got before this call; return whether the kubelet has told.
+        """Read the devices that these containers hold; return whether the kubelet has reported them.
 
-        Most containers have no devices, so a List is requested only if the last one may lack some.
-        It takes ``LIST_SECONDS`` and ``CHECKPOINT_SECONDS`` at most.
+        Most containers have no devices. So unless ``always`` is set, a new List is requested only if the last
+        one may lack some. This takes at most ``LIST_SECONDS`` plus ``CHECKPOINT_SECONDS``.
         """
         is_listed = False
         with suppress(TimeoutError):
-            # By the wall clock: the runtime's limit also runs while the daemon waits for a CPU.
+            # Not ``patient_timeout``: the runtime's deadline also runs while the daemon waits for a CPU.
             async with asyncio.timeout(LIST_SECONDS):
                 is_listed = await self._list(
                     always=always or any(self._may_have_foreign(pod) for pod, _ in containers)
@@ -112,7 +118,10 @@ class DeviceNodes:
         return self._claims is not None and self._claims.knows((pod.namespace, pod.name))
 
     def of(self, pod: Pod, container: str) -> tuple[int, ...]:
-        """Return the mask of each leading device that the container holds; 0 for no NUMA node."""
+        """Return the NUMA mask of each of the container's *leading* devices; 0 for one without a NUMA node.
+
+        The leading devices are those that its CPUs follow: its GPUs, or all its devices if it has no GPU.
+        """
         blocks = self._listed(pod, container) or self._written.get((pod.uid, container), ())
         claimed = self._claimed((pod.namespace, pod.name), pod.uid).containers.get(container, ())
         if not blocks and not claimed:
@@ -131,7 +140,7 @@ class DeviceNodes:
         return bool(spec and spec.claims) or key in state.claims.unknown(state.listed.entries.get(key, ()))
 
     def for_plan(self, spec: requested.Pod) -> tuple[Devices, HeldDevices]:
-        """Return the devices that a pod's plan is made with, and those that its containers hold."""
+        """Return the devices for ``core.pinning.plan``: those of the pod's resources, and those it holds."""
         state = self._node.now
         blocks = {name: found for (uid, name), found in self._written.items() if uid == spec.uid}
         for use in state.listed.entries.get(spec.key, ()):
@@ -156,7 +165,10 @@ class DeviceNodes:
         return {name: replace(one, kind=kind_of(name, kinds)) for name, one in devices.items()}, held
 
     def _fixed(self, resource: ResourceName, held: Mapping[DeviceId, Device]) -> ResourceDevices:
-        """Return a resource that we do not serve. Its other devices decide which masks are preferred."""
+        """Return the devices of a resource that numaplace does not serve.
+
+        Devices that the pod does not hold are included, because they decide which NUMA masks are preferred.
+        """
         state = self._node.now
         snapshot = state.snapshot()
         found = {} if snapshot is None else state.claims.counted_in(snapshot).devices(resource)
@@ -165,7 +177,11 @@ class DeviceNodes:
         return ResourceDevices({**devices, **held}, in_use, fixed=True)
 
     def _devices(self, blocks: Iterable[DeviceBlock]) -> dict[ResourceName, dict[DeviceId, Device]]:
-        """Return the blocks' devices. Our own records come first: steering may hide their topology."""
+        """Return the blocks' devices by resource.
+
+        numaplace's own data is preferred, because steering may have hidden a device's NUMA nodes from the
+        kubelet.
+        """
         state, ours = self._node.now, self._ours()
         devices: dict[ResourceName, dict[DeviceId, Device]] = {}
         for block in blocks:
@@ -178,7 +194,7 @@ class DeviceNodes:
         return devices
 
     def _may_have_foreign(self, pod: Pod) -> bool:
-        """Return whether the pod may have devices of another plugin, whose Allocate we do not see."""
+        """Return whether the pod may have another plugin's devices, whose Allocate numaplace cannot see."""
         spec = self._specs().pods.get((pod.namespace, pod.name))
         if spec is not None and spec.uid == pod.uid:
             names = {name for container in spec.in_order for name in container.limits if "/" in name}
@@ -197,7 +213,7 @@ class DeviceNodes:
         return True
 
     def _listed(self, pod: Pod, container: str) -> Sequence[DeviceBlock] | None:
-        """Return the container's devices by the last List; ``None`` if that does not show the container."""
+        """Return the container's devices in the last List, or ``None`` if that lacks the container."""
         uses = self._node.now.listed.entries.get((pod.namespace, pod.name), ())
         found = [one.devices for use in uses for one in use.containers if one.name == container]
         return tuple(chain.from_iterable(found)) if found else None

@@ -1,8 +1,11 @@
 """Mode ``exclusive``: numaplace is the node's CPU manager, and with ``nri.memory`` its memory manager.
 
-The managers are ports of the kubelet's (``core.managers``). Containers with whole CPUs in Guaranteed pods
-get exclusive ones, all others run in the shared pool. Each event of the runtime changes the ledger
-(``holdings``); the response has the updates that make the containers match it (``running``).
+The managers are ports of the kubelet's (``core.managers``). Containers with whole CPUs in Guaranteed pods get
+exclusive ones, and all others run in the shared pool.
+
+The *ledger* records each container's *holding*: its exclusive CPUs and its memory. Each event of the runtime
+changes the ledger (``holdings``), and the response has the updates that make the containers match it
+(``running``).
 """
 
 from __future__ import annotations
@@ -49,13 +52,13 @@ from numaplace.util.errors import PodRefusedError
 from numaplace.util.slices import in_slices
 
 WAIT_SECONDS = 0.6
-"""The limit of all waiting for the kubelet and the API server in one response."""
+"""The total time for which one response may wait for the kubelet and the API server."""
 SPEC_SECONDS = 0.2
 SYNCHRONIZE_SECONDS = 0.8
-"""So long after Synchronize has begun, further containers get their CPUs without a plan."""
+"""The time budget of Synchronize. After it, the remaining containers get CPUs without a full plan."""
 TICK_SECONDS = 0.5
 HURRY_SECONDS = 10.0
-"""For so long after a pod's last process has ended, each tick lists the kubelet's pods."""
+"""For this long after a pod's last process has exited, each tick requests a PodResources List."""
 VERIFY_SECONDS = 5.0
 """The interval at which updated containers' cgroups are read, and lost updates are sent again."""
 READ_SECONDS = 5.0
@@ -64,7 +67,7 @@ READ_SECONDS = 5.0
 class ExclusiveCpus(Plugin):
     """The NRI plugin. The runtime's calls do not overlap, but ``reconcile`` runs between their awaits.
 
-    ``sysfs`` is the host's. While ``others_pin`` returns a reason, the kubelet manages cpusets and this
+    ``sysfs`` is the host's sysfs. While ``others_pin`` returns a reason, the kubelet manages cpusets and this
     plugin changes nothing. ``required`` is ``nri.requireExclusiveCPUs``.
     """
 
@@ -110,7 +113,10 @@ class ExclusiveCpus(Plugin):
 
     @property
     def containers(self) -> Sequence[PinnedContainer]:
-        """Those with exclusive CPUs or bound memory, also while they wait for a start, or beside devices."""
+        """The containers that have exclusive CPUs or bound memory, or share the CPUs near their devices.
+
+        Containers that hold resources while they wait for a start are included.
+        """
         sandbox_of = self.holdings.lives.sandbox_of
         beside = self._running.beside(self._effective())
         return [
@@ -146,7 +152,7 @@ class ExclusiveCpus(Plugin):
     async def synchronize(
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
     ) -> Sequence[Update]:
-        """Rebuild the ledger from what runs; give exclusive CPUs to what has started without us."""
+        """Rebuild the ledger from the running containers, and pin those that started without numaplace."""
         until_seconds = self._clock() + SYNCHRONIZE_SECONDS
         shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
         found = with_their_pods(pods, since_creation(shown))
@@ -164,14 +170,16 @@ class ExclusiveCpus(Plugin):
                 running.degraded, running.first_bits = known.degraded, known.first_bits
         found = [(pod, container) for pod, container in found if container.id in self._running.by_id]
         if self._others_pin():
-            # Were they taken for ours, a kubelet that seems to pin none for a moment would lose its cpusets.
+            # Mark the kubelet's cpusets as foreign. Otherwise numaplace would overwrite them if the kubelet
+            # briefly seemed not to pin CPUs.
             pinned = [running for running in self._running.by_id.values() if running.cpus]
             holdings.ledger = Ledger({running.key: self._foreign(running) for running in pinned})
             return ()
         await in_slices(self._restoring(pods, found, until_seconds=until_seconds))
         old = {container.id for container in shown.old}
         for running in self._running.by_id.values():
-            # containerd shows what it was told last. If it or we ended just then, the kernel may differ.
+            # containerd reports the last cpuset that it was sent. If it or numaplace exited just then, the
+            # kernel may have another one, so the cpuset is sent again.
             if running.cpus or running.id in old:
                 running.cpus = UNKNOWN
             if running.id in old and self._allocator.settings.pin_memory:
@@ -183,7 +191,7 @@ class ExclusiveCpus(Plugin):
         if former is not None and not former.started:
             self._starts.made_again(former.key)
         self.holdings.lives.runs_in(pod)
-        # Noted first: should this response be late, the next one corrects what the container then runs with.
+        # Record the container first. If this response is late, the next one then corrects its cpuset.
         running = self._running.add(pod, container)
         if self._others_pin():
             if running.cpus:
@@ -203,10 +211,11 @@ class ExclusiveCpus(Plugin):
         finally:
             running.frozen = False
         if self._starts.is_given_up(running.key) and not running.cpus:
-            # A cpuset that the kernel rejects fails a start, but not an update: it follows after the start.
+            # This container has repeatedly failed to start. A cpuset that the kernel rejects fails a start,
+            # but not an update, so it is sent after the start.
             running.frozen = True
         elif running.cpus:
-            # Another daemon's cpuset is corrected with the next update.
+            # Another numaplace daemon has set this cpuset. The next update corrects it.
             self._sent = None
         elif own := self._running.updates(self._effective(), [running]):
             mems = "" if container.resources.mems else own[0].mems
@@ -214,13 +223,13 @@ class ExclusiveCpus(Plugin):
         return Created(adjustment, updates)
 
     async def _create(self, running: Running, container: Container) -> Adjustment:
-        """Put the container into the ledger; return its annotation."""
+        """Add the container to the ledger; return an adjustment with its annotation."""
         pod, holdings = running.pod, self.holdings
         if running.cpus and annotated(pod, container) is None:
             self._hold_foreign(running)
             return Adjustment(annotations={ANNOTATION: to_annotation(Holding(foreign=True))})
         if running.cpus:
-            # Another daemon of numaplace has pinned it; a second value would fail the creation.
+            # Another numaplace daemon has already pinned it. A second cpuset would make the creation fail.
             await self._take_up(running, container)
             return Adjustment()
         spec, known = self._spec(pod, container), known_spec(pod, self._pods.specs)
@@ -242,7 +251,7 @@ class ExclusiveCpus(Plugin):
         holding = self.ledger.holdings.get(running.key) or Holding()
         beside_bits = self._running.beside(self._effective()).get(running.key, 0) if running.follows else 0
         if holding.cpu_bits or holding.memory or beside_bits:
-            # The response leaves first.
+            # Report after the response has been sent.
             asyncio.get_running_loop().call_soon(self._report_pinned, running, holding, beside_bits)
         return Adjustment(
             annotations={ANNOTATION: to_annotation(holding, BY_CPU if holding.cpu_bits else "")}
@@ -257,7 +266,7 @@ class ExclusiveCpus(Plugin):
     async def start_container(self, pod: Pod, container: Container) -> None:
         running = self._running.by_id.get(container.id)
         if running is None:
-            # It was created while the connection was made, and is in neither the list nor an event.
+            # It was created while numaplace connected, so neither Synchronize nor an event has reported it.
             self.holdings.lives.runs_in(pod)
             running = self._running.add(pod, container)
             self._running.start(running)
@@ -276,7 +285,10 @@ class ExclusiveCpus(Plugin):
     async def update_container(
         self, pod: Pod, container: Container, requested: Resources
     ) -> Sequence[Update]:
-        """Follow a resize: exclusive CPUs grow and shrink around those that the container has."""
+        """Apply an in-place resize.
+
+        Exclusive CPUs are added to, or taken from, the container's current ones.
+        """
         running = self._running.by_id.get(container.id)
         if running is None:
             return ()
@@ -304,7 +316,7 @@ class ExclusiveCpus(Plugin):
         return self._updates()
 
     async def stop_container(self, pod: Pod, container: Container) -> Sequence[Update]:
-        """Note the end of a container. Its holding stays for its restart until the pod has ended."""
+        """Record that a container has stopped. It keeps its holding for a restart, until its pod ends."""
         await self.remove_container(pod, container)
         uid = PodUid(pod.uid)
         if self.holdings.lives.is_newer_than(uid, self._node.now.listed) and uid in self.holdings.idle_pods:
@@ -351,7 +363,7 @@ class ExclusiveCpus(Plugin):
             push(self._updates())
 
     async def change_host(self, allocator: Allocator) -> None:
-        """Follow a change of the host. Lost CPUs are replaced, and containers that lack CPUs get new ones."""
+        """Adapt to changed CPUs or memory of the host. Containers that lack CPUs now get new ones."""
         holdings, before = self.holdings, self.ledger
         holdings.allocator = self._running.allocator = allocator
         holdings.ledger = within(allocator, before)
@@ -382,13 +394,13 @@ class ExclusiveCpus(Plugin):
                 holdings.note_late(running, "was moved to other CPUs, because the node's CPUs have changed")
             yield
 
-    # What the kubelet knows.
+    # Reading from the kubelet and the API server.
 
     async def _refresh(self, pod: Pod, container: Container) -> None:
         """Read what a plan for this container depends on: its devices, its spec, and pods that have ended."""
         uid = PodUid(pod.uid)
         lacks_spec = known_spec(pod, self._pods.specs) is None
-        # Without a spec, List tells pod-level resources and init containers.
+        # Without a spec, only a List reveals pod-level resources and init containers.
         needs_list = lacks_spec and (
             self._pods.has_source or has_pods_shares(pod, container) or bool(self.ledger.of_pod(uid))
         )
@@ -399,7 +411,7 @@ class ExclusiveCpus(Plugin):
             await self._read_specs([pod], until=until)
 
     async def _read_specs(self, pods: Sequence[Pod], *, until: float) -> None:
-        """Wait for the specs of listed pods; ``until`` is by the event loop's clock."""
+        """Wait for the specs of listed pods, at most until the event loop's time ``until``."""
         if not self._pods.has_source:
             return
         listed = self._node.now.listed.entries
@@ -419,19 +431,20 @@ class ExclusiveCpus(Plugin):
             self._hurry_until_seconds = self._clock() + HURRY_SECONDS
 
     def _spec(self, pod: Pod, container: Container) -> requested.Pod:
-        # A resize can give a container the shares that its pod began with.
+        # A resize can give a container the same CPU shares as its pod. If it has exclusive CPUs, that must
+        # not be taken for a sign of pod-level resources.
         holding = self.ledger.of(PodUid(pod.uid), container.name) or annotated(pod, container)
         listed = (
             () if holding and holding.cpu_bits else self.holdings.listed_containers((pod.namespace, pod.name))
         )
         return spec_of(pod, container, self._pods.specs, listed=listed)
 
-    # Containers that exist already.
+    # Containers that already exist.
 
     def _restoring(
         self, pods: Sequence[Pod], found: Sequence[tuple[Pod, Container]], *, until_seconds: float
     ) -> Generator[None, None, None]:
-        """Restore the ledger, and fit each container to its spec, in short steps."""
+        """Restore the ledger, and match each container's holding to its spec. Yields between short steps."""
         holdings, specs, existing = self.holdings, {}, []
         for pod, container in found:
             spec = specs[container.id] = self._spec(pod, container)
@@ -452,7 +465,7 @@ class ExclusiveCpus(Plugin):
         return found
 
     async def _take_up(self, running: Running, container: Container) -> None:
-        """Add one container to the ledger whose cpuset this daemon has not set."""
+        """Add a container to the ledger although this daemon has not set its cpuset."""
         pod, frozen, running.frozen = running.pod, running.frozen, True
         try:
             await self._refresh(pod, container)
@@ -481,8 +494,9 @@ class ExclusiveCpus(Plugin):
     def _effective(self) -> Ledger:
         """Return the ledger that cpusets follow.
 
-        A runtime without unsolicited updates could not widen the pool when a pod ends, so there the CPUs of
-        stopped containers are lent to the pool. No other container gets them exclusively.
+        If the runtime accepts no unsolicited updates, numaplace cannot widen the shared pool when a pod ends.
+        So the CPUs of pods without a container are lent to the pool at once. No other container gets them
+        exclusively.
         """
         if not self._lends:
             return self.ledger
@@ -490,7 +504,7 @@ class ExclusiveCpus(Plugin):
         return self.ledger.without([key for key in self.ledger.holdings if not of_pod(key[0])])
 
     def _updates(self) -> Sequence[Update]:
-        """Return what the runtime has to change so that each container has what the ledger says."""
+        """Return the updates that make the containers match the ledger."""
         effective = self._effective()
         if effective is self._sent or effective == self._sent or self._others_pin():
             return ()

@@ -1,4 +1,4 @@
-"""Keeps numaplace connected to the container runtime while the configuration asks for it."""
+"""Runs the NRI plugin, and keeps it connected to the container runtime."""
 
 from __future__ import annotations
 
@@ -34,20 +34,20 @@ from numaplace.util.errors import InputError
 from numaplace.util.pacing import Backoff
 
 IDENTITY = Identity("numaplace", "95")
-"""After others: it sees what they have set, and leaves such containers alone."""
+"""The high index runs numaplace after other NRI plugins, so that it sees and respects their cpusets."""
 
 FIRST_PAUSE_SECONDS = 0.5
 LONGEST_PAUSE_SECONDS = 30.0
 CONNECT_SECONDS = 3.0
 """How long the first registration of devices waits for the container runtime."""
 LOOKUP_SECONDS = 0.5
-"""The part of that time for the kubelet's configz, which a responsive network needs."""
+"""The part of that time for reading the kubelet's configz. It is enough on a responsive network."""
 KUBELET_SECONDS = 15.0
-"""How often to look whether the kubelet has begun or ceased to pin CPUs; twice in a row, to believe it."""
+"""The interval for checking whether the kubelet pins CPUs. A change counts after two checks in a row."""
 
 
 class Pinner(Plugin, Protocol):
-    """A plugin that says what it has pinned, and what each NUMA node's CPUs are used for."""
+    """An NRI plugin that also reports its pinned containers, and the use of each NUMA node's CPUs."""
 
     @property
     def containers(self) -> Sequence[PinnedContainer]: ...
@@ -93,7 +93,8 @@ class PinningFeature(Feature):
     async def _read_kubelet(self) -> None:
         """Wait for the kubelet's settings, without which reserved CPUs could become exclusive.
 
-        The file counts until configz responds. The first registration does not wait for a slow network.
+        The kubelet's configuration file is used until configz responds. The first registration of devices
+        does not wait for a slow network.
         """
         if self._kubelet is None:
             with suppress(TimeoutError):
@@ -106,7 +107,7 @@ class PinningFeature(Feature):
 
     @property
     def _kubelet(self) -> KubeletSettings | None:
-        """The last known settings: a kubelet's restart alone neither starts pinning nor frees CPUs."""
+        """The last known settings. They are kept, so that a kubelet's restart does not change pinning."""
         return self.services.probe.latest.settings or self._file
 
     async def _run(self) -> None:
@@ -142,9 +143,9 @@ class PinningFeature(Feature):
                 return now
 
     async def _serve(self) -> None:
-        """Keep the runtime connected, and connect again when the kubelet begins or ceases to pin CPUs.
+        """Keep the runtime connected, and reconnect when the kubelet starts or stops pinning CPUs.
 
-        With the next connection the plugin takes up all containers anew, by who pins them now.
+        Each connection begins with Synchronize, which decides again which cpusets numaplace manages.
         """
         while (plugin := self._plugin) is not None:
             pauses = Backoff(
@@ -168,7 +169,7 @@ class PinningFeature(Feature):
                 connection.cancel()
 
     async def _use(self, host: HostState) -> bool:
-        """Make the plugin, or tell it of the host's change. Return False if the settings do not fit."""
+        """Create the plugin, or update it for a changed host. Return false if the settings do not fit."""
         config, services, sysfs = self._config, self.services, self._config.host.sysfs
         if config.nri.mode is NriMode.FOLLOW:
             if isinstance(self._plugin, FollowDevices):
@@ -186,7 +187,7 @@ class PinningFeature(Feature):
         try:
             allocator = await read_allocator(config, host)
         except InputError as error:
-            # Devices are served all the same.
+            # Only pinning is off. Devices are still served.
             self._plugin, self._unusable = None, True
             self._report.unusable(str(error))
             return False
@@ -212,7 +213,10 @@ class PinningFeature(Feature):
         return seen is not None and bool(seen.allocatable.cpus)
 
     def _others_pin(self) -> str:
-        """Return why the kubelet is to be left to it: it would set the same CPUs, again and again."""
+        """Return why numaplace must leave CPUs and memory to the kubelet, or an empty string.
+
+        If both managed them, the kubelet would keep overwriting numaplace's cpusets.
+        """
         seen = self.services.state.now.observation
         if self._kubelet_pins_cpus():
             return "the kubelet's CPU manager is static"
@@ -225,19 +229,19 @@ class PinningFeature(Feature):
 
     @property
     def planner(self) -> Planner | None:
-        """Who plans CPUs while devices are chosen; ``None``: the kubelet, or nobody."""
+        """Reserves CPUs during GetPreferredAllocation; ``None`` unless numaplace manages the CPUs."""
         plugin = self._plugin
         return plugin.holdings if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
 
     @property
     def view(self) -> NodeView | None:
-        """The ledger's CPUs and memory; ``None`` unless numaplace manages the node's CPUs."""
+        """The assigned CPUs and memory; ``None`` unless numaplace manages the node's CPUs."""
         plugin = self._plugin
         return plugin.holdings.view if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
 
     @property
     def trouble(self) -> str:
-        """Why nothing is pinned; empty if nothing stands in the way."""
+        """Why containers are not being pinned; empty if pinning works."""
         exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
         return self._report.trouble or (self._others_pin() if exclusive else "")
 

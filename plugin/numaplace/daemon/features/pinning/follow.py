@@ -1,4 +1,7 @@
-"""Mode ``follow``: containers with devices run beside them, all others are left alone."""
+"""Mode ``follow``: pins containers with devices to their devices' NUMA nodes, and changes no others.
+
+``core.pinning.follow`` decides. This module applies its decisions to the events of the container runtime.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +36,8 @@ GIVEN = "which the kubelet assigned"
 
 @dataclass(frozen=True, slots=True)
 class _Follower:
+    """A container that this mode has pinned."""
+
     pod: Pod
     name: str
     pinned: Pinned
@@ -52,7 +57,7 @@ class _Follower:
 
 
 class FollowDevices(Plugin):
-    """The plugin. The runtime makes its calls one after the other."""
+    """The NRI plugin of mode ``follow``. The runtime's calls do not overlap."""
 
     def __init__(
         self,
@@ -80,13 +85,13 @@ class FollowDevices(Plugin):
 
     @property
     def pool(self) -> Mapping[int, CpuUse]:
-        """CPUs are shared by all."""
+        """Empty, because this mode assigns no exclusive CPUs."""
         return {}
 
     async def synchronize(
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
     ) -> Sequence[Update]:
-        """Pin what has started without us, where there is room beside what is pinned already."""
+        """Pin the containers that started without numaplace, if they fit beside those already pinned."""
         shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
         found = with_their_pods(pods, (*shown.now, *shown.old))
         await self._devices.refresh([(pod, one.name) for pod, one in found], always=True)
@@ -101,9 +106,9 @@ class FollowDevices(Plugin):
             elif masks := self._devices.of(pod, container.name):
                 updates += await self._take_over(pod, container, masks)
             elif ANNOTATION in container.annotations and container.resources.cpus:
-                # It has run in the shared pool of mode exclusive.
+                # The container still has the shared pool of mode ``exclusive``. Give it all CPUs again.
                 updates.append(Update(container.id, ranges(self._host.all_cpus)))
-        # A container that loses the exclusive CPUs of mode exclusive gets its CFS quota back.
+        # A container that loses its CPUs from mode ``exclusive`` gets its CFS quota back.
         lifted = {one.id: limit_quota(one.resources) for _, one in found if one.resources.cpu_quota < 0}
         return [
             Update(update.container_id, update.cpus, update.mems, lifted.get(update.container_id, 0))
@@ -113,10 +118,10 @@ class FollowDevices(Plugin):
         ]
 
     def _with_ownership(self, found: Sequence[tuple[Pod, Container]]) -> list[tuple[Pod, Container]]:
-        """Return the containers, with our annotation on exactly those whose cpuset numaplace has set.
+        """Return the containers, with numaplace's annotation on exactly those whose cpuset it has set.
 
-        Mode ``exclusive`` also sets cpusets by updates, which leave no annotation. While a container shows
-        that this mode ran last, every cpuset is ours unless it is marked as foreign.
+        Mode ``exclusive`` also sets cpusets through updates, which leave no annotation. So if any container
+        shows that this mode ran last, every cpuset counts as numaplace's, unless it is marked as foreign.
         """
         kubelet_pins = self._kubelet_pins()
         after_exclusive = any(self._is_as_exclusive_left_it(*pair) for pair in found)
@@ -183,7 +188,7 @@ class FollowDevices(Plugin):
     async def update_container(
         self, pod: Pod, container: Container, requested: Resources
     ) -> Sequence[Update]:
-        """Follow a resize. A container that becomes too large for its NUMA nodes gets all CPUs again."""
+        """Apply a resize. A container that becomes too large for its NUMA nodes gets all CPUs again."""
         before = self._followers.get(container.id)
         if before is None:
             return ()
@@ -203,7 +208,7 @@ class FollowDevices(Plugin):
         return (Update(container.id, ranges(host.all_cpus), ranges(host.memory_bytes)),)
 
     def _resize(self, id_: str, need: Need, *, others: Sequence[Pinned]) -> Sequence[Update]:
-        """Note the need of a container that keeps its CPUs, and unbind memory that no longer fits."""
+        """Record the new request of a container that keeps its CPUs. Unbind memory that no longer fits."""
         host, follower = self._host, self._followers[id_]
         was = follower.pinned
         has_grown = need.memory_bytes > was.need.memory_bytes
@@ -246,7 +251,10 @@ class FollowDevices(Plugin):
         )
 
     async def _beside_cpus(self, pod: Pod, container: Container) -> Pinned | LeftAlone:
-        """Return where the memory comes from if somebody else has set the CPUs, but not that."""
+        """Bind only the memory of a container whose CPUs another component has set.
+
+        The container is left alone if that component has also chosen other memory nodes.
+        """
         host, has = self._host, container.resources
         others = [one.pinned for one in self._followers.values()]
         found = follow_cpus(host, parse_cpulist(has.cpus), self._need(pod, container), others)
@@ -255,7 +263,7 @@ class FollowDevices(Plugin):
         return LeftAlone.OTHERS
 
     async def _take_over(self, pod: Pod, container: Container, masks: Sequence[int]) -> Sequence[Update]:
-        """Note a container that is there already, or pin it."""
+        """Track an existing container, and pin it unless it already has the right cpuset."""
         found = self._place(pod, container, masks)
         has = container.resources
         is_there = isinstance(found, Pinned) and has.cpus == found.pinning.cpus
@@ -273,14 +281,14 @@ class FollowDevices(Plugin):
         return (Update(container.id, found.pinning.cpus, _mems(found, container)),)
 
     async def _keep(self, pod: Pod, container: Container) -> Sequence[Update]:
-        """Take over a container whose claims are not known now: it stays on the NUMA nodes that it is on."""
+        """Track an existing container whose claimed devices are unknown. It stays on its NUMA nodes."""
         if not container.resources.cpus:
             self._report.left_alone(pod, container.name, LeftAlone.CLAIMS)
             return ()
         host = self._host
         mask = host.mask_of(parse_cpulist(container.resources.cpus))
         if host.cpus_of(mask) == host.all_cpus:
-            # It has run in the shared pool of mode exclusive.
+            # The container still has the shared pool of mode ``exclusive``. Give it all CPUs again.
             return (Update(container.id, ranges(host.all_cpus)),)
         return await self._take_over(pod, container, [mask])
 
@@ -290,5 +298,5 @@ class FollowDevices(Plugin):
 
 
 def _mems(found: Pinned, container: Container) -> str:
-    """Return what to set for the memory: nothing where somebody has set it."""
+    """Return the ``cpuset.mems`` to set; empty if the container already has one."""
     return "" if container.resources.mems else found.pinning.mems

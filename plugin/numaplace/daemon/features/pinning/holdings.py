@@ -1,4 +1,8 @@
-"""The ledger of mode ``exclusive`` on the event loop: plans within a deadline, assignment and release."""
+"""Holds the current ledger of mode ``exclusive``, and applies plans, assignments and releases to it.
+
+The *ledger* (``core.pinning.ledger``) records each container's *holding*: its exclusive CPUs and its memory.
+This module runs on the event loop, and gives each plan a deadline.
+"""
 
 from __future__ import annotations
 
@@ -44,11 +48,11 @@ from numaplace.util.errors import PodRefusedError
 
 BY_CPU = "because it requests whole CPUs"
 PLAN_SECONDS = 0.15
-"""After this time a plan that the runtime or the gate waits for takes no further step."""
+"""The deadline of a plan that the container runtime or the binding gate waits for."""
 
 
 class Holdings:
-    """Owns the ledger; it is also the ``daemon.preference.decider.Planner``."""
+    """Owns the ledger, and implements ``daemon.preference.decider.Planner``."""
 
     def __init__(
         self,
@@ -86,7 +90,7 @@ class Holdings:
         return {uid for uid, _ in self.ledger.holdings if uid in idle} if idle else idle
 
     def listed_containers(self, pod: PodKey) -> Collection[str]:
-        """Return the pod's containers in the last List, which omits init containers but for sidecars."""
+        """Return the pod's containers in the last List. That omits init containers, except sidecars."""
         return {
             container.name
             for use in self._node.now.listed.entries.get(pod, ())
@@ -103,7 +107,11 @@ class Holdings:
     def plan_for(
         self, pod: requested.Pod, container: str, *, interrupt: Interrupt, chosen: IdsByResource | None = None
     ) -> int:
-        """Reserve a pod's CPUs and memory while its devices are chosen. ``fit`` plans it again."""
+        """Reserve a pod's CPUs and memory while its devices are chosen; return the container's NUMA mask.
+
+        The mask is 0 for no preference. ``fit`` plans again when the container is created. Raises
+        ``PodRefusedError`` if a strict policy cannot align the pod.
+        """
         if not needs_plan(self.allocator, pod):
             return 0
         self.lives.planned(pod.uid, pod.key)
@@ -150,7 +158,7 @@ class Holdings:
                 self.allocator, self.ledger, pod, devices=devices, interrupt=interrupt, explain=False
             ).refusal
         except TimeoutError:
-            # The same plan would be late in ``plan_for``, where that admits the pod.
+            # ``plan_for`` would time out as well, and a timeout there admits the pod.
             return ""
 
     def next_container(self, spec: requested.Pod, name: str, *, spec_is_known: bool) -> None:
@@ -172,7 +180,7 @@ class Holdings:
     def fit(
         self, running: Running, spec: requested.Pod, *, until_seconds: float, may_fail: bool = False
     ) -> None:
-        """Give the container what the spec entitles it to, and report what it lacks.
+        """Give the container the CPUs and memory that its spec entitles it to, and report any shortfall.
 
         With ``may_fail``, missing CPUs raise ``PodRefusedError`` and leave the ledger unchanged.
         """
@@ -239,7 +247,7 @@ class Holdings:
         return 0 if holding is None or holding.foreign else holding.cpu_bits
 
     def adopt(self, running: Running, spec: requested.Pod, *, until_seconds: float) -> None:
-        """``fit`` a container that exists already."""
+        """Call ``fit`` for an existing container, and report if it gets exclusive CPUs only now."""
         had = self.cpu_bits(running) & bits_of(parse_cpulist(running.cpus))
         self.fit(running, spec, until_seconds=until_seconds)
         if not had and self.cpu_bits(running):
@@ -249,7 +257,10 @@ class Holdings:
             self.note_late(running, "started without its exclusive CPUs, and was moved to them while it ran")
 
     def reserve_for_stopped(self, pods: Sequence[Pod], *, until_seconds: float) -> None:
-        """Reserve for the containers of active pods that wait for a start: the runtime lists none of them."""
+        """Reserve CPUs and memory for containers of active pods that wait for a start.
+
+        The runtime does not list such containers.
+        """
         listed, specs = self._node.now.listed.entries, self._pods.specs
         uids: dict[PodKey, set[str]] = {}
         for pod in pods:
@@ -259,7 +270,7 @@ class Holdings:
             if spec is None or spec.key not in listed or not is_placed(spec):
                 continue
             if spec.uid != pod.uid and len(uids[spec.key]) > 1:
-                # A stopped sandbox of an earlier version of this static pod cannot be told from its own.
+                # This static pod has sandboxes of several versions, and the current one cannot be identified.
                 continue
             spec = replace(spec, uid=PodUid(pod.uid))
             for container in spec.in_order:
@@ -284,7 +295,10 @@ class Holdings:
         )
 
     def _assign(self, pod: Pod, spec: requested.Pod, name: str, *, until_seconds: float) -> Sequence[str]:
-        """Give a container what it is entitled to, and reserve for the next ones; return what it lacks."""
+        """Assign a container's CPUs and memory, and reserve those of the pod's later containers.
+
+        Return a description of each resource that it could not get.
+        """
         self.lives.holds(pod)
         devices, held = self._devices.for_plan(spec)
         spec = with_devices(spec, held)
@@ -307,7 +321,7 @@ class Holdings:
         return plans[name].lacking if name in plans else ()
 
     def _resize(self, running: Running, spec: requested.Pod, *, device_masks: Collection[int]) -> str:
-        """Fit a holding to the spec; return why it keeps its number of CPUs, if it does."""
+        """Resize a holding to match the spec. Return the reason if its number of CPUs cannot change."""
         resized = resize(
             self.allocator,
             self.ledger,

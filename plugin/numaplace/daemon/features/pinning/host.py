@@ -21,7 +21,7 @@ from numaplace.util.threads import in_thread
 
 @dataclass(frozen=True, slots=True)
 class HostState:
-    """The machine, and the kubelet's CPU reservation where ``nri.reservedCPUs`` is empty."""
+    """The machine, and the kubelet's CPU reservation if ``nri.reservedCPUs`` is empty."""
 
     machine: Machine
     reserved_cpus: str = ""

@@ -1,4 +1,7 @@
-"""Decides when a pod's holdings are released. Follows the kubelet's ``cpumanager.removeStaleState``."""
+"""Decides when a pod's CPUs and memory are released.
+
+Follows the kubelet's ``cpumanager.removeStaleState``.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,10 @@ KEPT_SECONDS = 300.0
 
 @dataclass(slots=True)
 class _Life:
-    """``sandbox`` is the latest one; ``None`` while the pod is only planned."""
+    """One tracked pod. ``sandbox`` is its latest sandbox, or ``None`` while the pod is only planned.
+
+    ``superseded`` is true once a pod with another UID has the same name.
+    """
 
     key: PodKey
     since_seconds: float
@@ -29,12 +35,12 @@ class _Life:
 
 
 class PodLives:
-    """The pods that are planned or have had a container.
+    """Tracks the pods that are planned or have had a container, until they have ended.
 
     A pod without a running process has ended if
 
     - a PodResources List that is newer than the pod does not show it;
-    - a later pod has its name, because List shows no UIDs; or
+    - a later pod has its name, because a List shows no UIDs; or
     - its sandbox has stopped and no spec says that it is active: kubelets before 1.34 list terminated pods.
     """
 
@@ -64,12 +70,12 @@ class PodLives:
         self._lives[uid] = _Life(key, known.since_seconds if known else self._clock(), sandbox)
 
     def holds(self, sandbox: Pod) -> None:
-        """Track a pod that gets a holding. It may have ended while its container was being created."""
+        """Track a pod that gets CPUs or memory. It may have been dropped while its container was created."""
         if (uid := PodUid(sandbox.uid)) not in self._lives:
             self._lives[uid] = _Life((sandbox.namespace, sandbox.name), self._clock(), sandbox)
 
     def _supersede(self, uid: PodUid, key: PodKey) -> None:
-        """Note the present UID of a name. A static pod is planned under its mirror pod's UID."""
+        """Record the current UID of a pod name. A static pod is planned under its mirror pod's UID."""
         if (former := self._latest.get(key, uid)) != uid:
             self._lives[former].superseded = True
         self._latest[key] = uid
@@ -80,7 +86,7 @@ class PodLives:
             life.stopped = True
 
     def keep_sandboxes(self, ids: Collection[str]) -> None:
-        """Note the sandboxes that exist after a time without events."""
+        """Mark all sandboxes but these as stopped, after a disconnection in which events were missed."""
         for life in self._lives.values():
             life.stopped |= life.sandbox is not None and life.sandbox.id not in ids
 
@@ -118,7 +124,7 @@ class PodLives:
                 del self._latest[key]
 
     def _is_complete(self, entries: Entries, running: RunningContainers) -> bool:
-        """Return False for the List of a kubelet that is starting: it has lost pods that still run."""
+        """Return false if the List lacks pods that still run, as that of a starting kubelet does."""
         if entries is not self._last_complete:
             lost = self._last_complete.keys() - entries.keys()
             if lost and not lost.isdisjoint(running.started_pods.values()):

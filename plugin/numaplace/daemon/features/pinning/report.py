@@ -1,4 +1,4 @@
-"""What log, metrics and Events say about the container runtime, and about the containers that are pinned."""
+"""Reports the NRI connection and the pinned containers in the log, the metrics and Events."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ REPEAT_SECONDS = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class CpuUse:
-    """The CPUs of a NUMA node: those that containers share, and those that one container has alone."""
+    """The shared and the exclusive CPUs of a NUMA node."""
 
     shared: frozenset[int]
     exclusive: frozenset[int]
@@ -33,9 +33,10 @@ class CpuUse:
 
 @dataclass(frozen=True, slots=True)
 class PinnedContainer:
-    """A container that runs where we have put it. ``mask`` are the NUMA nodes of its CPUs.
+    """A container that numaplace has pinned. ``mask`` has the NUMA nodes of its CPUs.
 
-    Without ``memory_nodes`` its memory may come from any. ``why`` is a clause that follows on the CPUs.
+    If ``memory_nodes`` is empty, its memory may come from any NUMA node. ``why`` is the clause that follows
+    the list of CPUs in the Event, such as "beside its devices".
     """
 
     pod: Pod
@@ -50,7 +51,8 @@ class PinnedContainer:
 class NriReport:
     """Logs and counts the events of the NRI connection (``Observer``) and of the plugin.
 
-    ``runtime`` is the one that is connected now, ``trouble`` says why none is. ``send`` takes Events.
+    ``runtime`` is the connected container runtime. Without one, ``trouble`` is the reason. ``send`` queues an
+    Event.
     """
 
     def __init__(
@@ -80,7 +82,10 @@ class NriReport:
         self.runtime: Runtime | None = None
         self.trouble = "no connection attempt yet"
         self.settled = asyncio.Event()
-        """Set by the first connection, or when the settings rule one out or are late."""
+        """Set when registration need not wait for NRI any longer.
+
+        That is at the first connection, or if the settings rule one out, or the kubelet's settings are late.
+        """
 
     def connected(self, runtime: Runtime) -> None:
         self.runtime, self.trouble = runtime, ""
@@ -97,7 +102,7 @@ class NriReport:
         self._away.happened(reason, reason=reason)
 
     def unusable(self, reason: str) -> None:
-        """Say that no runtime will be connected: the settings do not fit this node."""
+        """Report that numaplace will not connect, because the settings do not fit this node."""
         self.runtime, self.trouble = None, reason
         self.settled.set()
         self._metrics.set_connected(connected=False)
@@ -137,7 +142,7 @@ class NriReport:
             )
 
     def lacks(self, pod: Pod, container: str, what: Sequence[str]) -> None:
-        """Say that a container runs without what it could have had exclusively."""
+        """Report the exclusive resources that a container is entitled to and did not get."""
         self._metrics.container(LeftAlone.NO_ROOM)
         self._log.info("not pinned", **_names(pod, container), reason=LeftAlone.NO_ROOM, lacking=what)
 

@@ -1,4 +1,7 @@
-"""The runtime's containers with their present cpusets, and the updates that make them match a ledger."""
+"""Tracks containers' current cpusets, and computes the updates that make them match a ledger.
+
+The *ledger* (``core.pinning.ledger``) records each container's exclusive CPUs and memory.
+"""
 
 from __future__ import annotations
 
@@ -23,11 +26,15 @@ UNKNOWN = "?"
 
 @dataclass(slots=True)
 class Running:
-    """A container that has not ended. ``cpus`` and ``mems`` are the last ones sent or seen; empty for none.
+    """A container that has not ended.
 
-    So is ``cpu_quota``; ``container`` has the kubelet's limits. A ``frozen`` container gets no updates.
-    ``degraded`` has a clause for each thing that it lacks. ``follows`` is set if it has devices.
-    ``first_bits`` are the exclusive CPUs that it was created with, or else the first that it was seen with.
+    - ``cpus``, ``mems`` and ``cpu_quota`` are the values last sent to the runtime, or reported by it. An
+      empty cpuset means that none is set.
+    - ``container`` has the limits that the kubelet has set.
+    - ``frozen`` suspends updates for the container.
+    - ``degraded`` describes each way in which it lacks what its spec entitles it to.
+    - ``follows`` is set if it has devices on known NUMA nodes.
+    - ``first_bits`` are the exclusive CPUs that it was created with, or else the first that it was seen with.
     """
 
     id: str
@@ -49,14 +56,18 @@ class Running:
 
 
 class RunningContainers:
-    """At most one container per pod and name. ``updated`` collects the ids of updated containers."""
+    """The containers, at most one for each pod and name. ``updated`` collects the ids that got an update."""
 
     def __init__(self, allocator: Allocator) -> None:
         self.allocator = allocator
         self.by_id: dict[str, Running] = {}
         self._by_pod: dict[PodUid, dict[str, Running]] = {}
         self.started_pods: dict[PodUid, PodKey] = {}
-        """Pods with a running process. containerd reports no end of a container that failed to start."""
+        """The pods with a running process.
+
+        Created containers do not count, because containerd does not report the end of one that failed to
+        start.
+        """
         self.updated: set[str] = set()
 
     @property
@@ -72,7 +83,7 @@ class RunningContainers:
         self.started_pods[running.key[0]] = (running.pod.namespace, running.pod.name)
 
     def add(self, pod: Pod, container: Container) -> Running:
-        """Add a container in place of an earlier one of its name."""
+        """Add a container, replacing an earlier one with the same pod and name."""
         uid, resources = PodUid(pod.uid), container.resources
         if former := self.of_pod(uid).get(container.name):
             self.remove(former.id)
@@ -104,12 +115,12 @@ class RunningContainers:
         return running
 
     def beside(self, ledger: Ledger) -> Mapping[ContainerKey, int]:
-        """Return the CPUs of the containers that share only those of their devices' NUMA nodes."""
+        """Return the CPUs of each container that runs only on the shared CPUs of its devices' NUMA nodes."""
         followers = {running.key: running.follows for running in self.by_id.values() if running.follows}
         return shared_beside(self.allocator, ledger, followers)
 
     def updates(self, ledger: Ledger, containers: Iterable[Running] | None = None) -> list[Update]:
-        """Return the updates that are needed, and note them as sent."""
+        """Return the updates that are needed, and record them as sent."""
         holdings, pool = ledger.holdings, cpu_list(shared_bits(self.allocator, ledger))
         is_pool = (pool, "") if pool == self.all_cpus else (pool,)
         updates, special = [], []

@@ -1,4 +1,4 @@
-"""Convert the runtime's containers to pod specs, from the known spec or from their cgroup settings."""
+"""Derives pod specs for the runtime's containers, from the known spec or from their cgroup settings."""
 
 from __future__ import annotations
 
@@ -36,11 +36,11 @@ def known_spec(pod: Pod, specs: Specs) -> requested.Pod | None:
 
 
 def spec_of(pod: Pod, container: Container, specs: Specs, *, listed: Collection[str] = ()) -> requested.Pod:
-    """Return the pod's spec with the runtime's UID, and with the container's present resources.
+    """Return the pod's spec with the runtime's UID, and with the container's current resources.
 
-    Without a spec, it is a pod of this container alone, derived from its cgroup settings. ``listed`` are the
-    names of the pod's containers in PodResources, which reveal pod-level resources. A container that a known
-    pod does not have is ephemeral, and entitled to nothing.
+    If no spec is known, the result has only this container, derived from its cgroup settings. ``listed`` are
+    the names of the pod's containers in PodResources, which reveal pod-level resources. A container that is
+    missing from a known spec is ephemeral, and gets no exclusive resources.
     """
     uid, known = PodUid(pod.uid), known_spec(pod, specs)
     if known is not None and any(one.name == container.name for one in known.in_order):
@@ -63,12 +63,15 @@ def spec_of(pod: Pod, container: Container, specs: Specs, *, listed: Collection[
 
 
 def has_pods_shares(pod: Pod, container: Container) -> bool:
-    """Return whether it is the pod's only container, or has inherited pod-level limits (``getCPULimit``)."""
+    """Return whether the container has the same CPU shares as its pod.
+
+    It is then the pod's only container, or has inherited pod-level limits (``getCPULimit``).
+    """
     return pod.cpu_shares == container.resources.cpu_shares < MOST_SHARES
 
 
 def amounts_of(resources: Resources) -> Amounts:
-    """Return the CPU request in thousandths, and the limits of memory and hugepages in bytes."""
+    """Return the CPU request in millicores, and the limits of memory and hugepages in bytes."""
     milli = resources.cpu_shares * 1000 // SHARES_PER_CPU
     if resources.cpu_shares >= MOST_SHARES:
         milli = max(milli, _limit_of(resources))
@@ -93,7 +96,7 @@ def hugepages_of(pod: Pod, container: Container, *, specs: Specs) -> Amounts:
 
 
 def _limit_of(resources: Resources) -> int:
-    """Return the CPU limit in thousandths; 0 where there is none, or where the kubelet sets no quota."""
+    """Return the CPU limit in millicores; 0 if there is none, or the kubelet sets no quota."""
     return limit_quota(resources) * 1000 // (resources.cpu_period or 1)
 
 
@@ -119,7 +122,7 @@ def after_update(was: Resources, changes: Resources) -> Resources:
 
 
 def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requested.Pod:
-    """Return the pod with the devices that its containers have among their requests, if they are missing."""
+    """Return the pod with a limit for each device resource that a container holds and its spec lacks."""
     if not any(held.values()):
         return spec
 
@@ -135,13 +138,16 @@ def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requ
 
 
 def annotated(pod: Pod, container: Container) -> Holding | None:
-    """Return the holding in our annotation, unless the pod's author wrote it: CRI-O copies the pod's."""
+    """Return the CPUs and memory that numaplace's annotation records for the container.
+
+    An annotation that equals the pod's is ignored: the pod's author wrote it, and CRI-O copied it.
+    """
     text = container.annotations.get(ANNOTATION, "")
     return from_annotation(text) if text and text != pod.annotations.get(ANNOTATION) else None
 
 
 def as_found(spec: requested.Pod, pod: Pod, container: Container) -> RunningContainer:
-    """Return an existing container with its entitlement."""
+    """Return an existing container's cpuset, with the CPUs and memory that its spec entitles it to."""
     entitled, resources = named(spec, container.name), container.resources
     return RunningContainer(
         (spec.uid, container.name),
@@ -157,7 +163,7 @@ def _as_given(spec: requested.Pod, container: Container) -> requested.Pod:
     """Update the known spec, which may be stale, with the container's current resources."""
     known, resources = named(spec, container.name), container.resources
     shares = min(max(known.requests.get(CPU, 0) * SHARES_PER_CPU // 1000, FEWEST_SHARES), MOST_SHARES)
-    # Thousandths cannot be told from shares exactly.
+    # Compare shares, because they cannot be converted back to millicores exactly.
     is_current = resources.cpu_shares in (0, shares) and (
         MEMORY not in known.limits or resources.memory_limit_bytes in (0, known.limits[MEMORY])
     )
@@ -173,7 +179,7 @@ def resized_spec(spec: requested.Pod, container: Container, changes: Resources) 
             return one
         now = dict(amounts)
         if now[CPU] == MOST_SHARES * 1000 // SHARES_PER_CPU:
-            # The shares are at their limit, and no quota says more.
+            # The shares are at their maximum, and no quota shows a larger request. The spec's may be larger.
             now[CPU] = max(now[CPU], one.requests.get(CPU, 0))
         limits = {name: now.get(name, amount) for name, amount in one.limits.items()}
         return replace(one, requests={**one.requests, **now}, limits=limits)

@@ -1,4 +1,4 @@
-"""Containers that do not start with the CPUs that they are given: after two tries they start without."""
+"""Detects containers that fail to start with their cpuset. After two failures, they start without one."""
 
 from __future__ import annotations
 
@@ -7,19 +7,19 @@ from collections.abc import Iterable, Sequence
 from numaplace.adapters.nri.values import Container, ContainerState, Pod
 
 Key = tuple[str, str]
-"""A pod's UID and a container's name: they outlast the container, which the kubelet makes again."""
+"""A pod's UID and a container's name. They stay the same when the kubelet recreates the container."""
 
 TRIES = 2
-"""A start also fails if the kubelet or the runtime ends in the middle of it."""
+"""One failure proves nothing: a start also fails if the kubelet or the runtime exits during it."""
 
 _NEVER_RAN = (ContainerState.UNKNOWN, ContainerState.CREATED)
 
 
 class FailedStarts:
-    """The runtime does not say that the kernel refused a cpuset.
+    """Counts failed starts, which must be inferred: the runtime does not report a rejected cpuset.
 
-    containerd keeps the container: it is made again without having ended. CRI-O takes the creation back: it
-    ends without having run.
+    containerd keeps the failed container, so the sign is that it is recreated without having ended. CRI-O
+    undoes the creation, so the sign is that the container ends without having run.
     """
 
     def __init__(self) -> None:
@@ -29,11 +29,11 @@ class FailedStarts:
         return self._failed.get(key, 0) >= TRIES
 
     def made_again(self, key: Key) -> None:
-        """Note that another container takes the place of one that we have pinned, and that has not ended."""
+        """Count a failed start: a pinned container is being replaced, although it has not ended."""
         self._failed[key] = self._failed.get(key, 0) + 1
 
     def ended(self, key: Key, container: Container) -> None:
-        """Note the end of a container that we have pinned."""
+        """Record that a pinned container has ended. That is a failed start if it never ran."""
         if container.state in _NEVER_RAN:
             self.made_again(key)
 
@@ -45,7 +45,7 @@ class FailedStarts:
 
 
 def with_their_pods(pods: Iterable[Pod], containers: Iterable[Container]) -> Sequence[tuple[Pod, Container]]:
-    """Return the containers of a runtime's list, but not one that never started and has a successor."""
+    """Pair each container with its pod. Omit a container that never started and has been replaced."""
     by_id = {pod.id: pod for pod in pods}
     found = [(by_id[one.pod_id], one) for one in containers if one.pod_id in by_id]
     started = {(pod.uid, one.name) for pod, one in found if one.state not in _NEVER_RAN}
