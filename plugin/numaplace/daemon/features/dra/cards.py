@@ -1,4 +1,4 @@
-"""The entries of ResourceSlices as devices: one per card, with its NUMA node and PCI path.
+"""Converts the entries of ResourceSlices to devices: one for each card, with its NUMA node and PCI path.
 
 A card's partitions are separate entries that overlap, so entries with the same PCI address or counter set
 are one device.
@@ -19,7 +19,7 @@ from numaplace.daemon.features.dra.objects import DeviceClass, DeviceKey, SliceD
 
 @dataclass(frozen=True, slots=True)
 class Card:
-    """A device and the resource under which it is counted."""
+    """A device, and the resource name under which it is counted."""
 
     resource: ResourceName
     device: Device
@@ -41,7 +41,7 @@ def cards_of(
         driver, pool, name = min((part.key for part in parts), key=lambda key: (len(key[2]), key))
         serving = (found.resource for found in classes if found.resource and any(map(found.selects, parts)))
         resource = ResourceName(next(serving, driver))
-        # A name is unique only in its pool.
+        # A device name is unique only within its pool.
         id_ = f"{driver}/{pool}/{name}" if (resource, name) in used else name
         used.add((resource, name))
         in_sysfs = places.node_of(address, read_numa_node(roots.sysfs, address)) if address else None

@@ -1,8 +1,11 @@
 """Keeps ``NodeState.claims`` up to date from the API server.
 
-The node's ResourceSlices are watched, and DeviceClasses once it has a slice. ResourceClaims cannot be
-selected by node, so each is read by name when its pod appears; an allocation does not change while the pod
-exists. PodResources is no substitute: it shows claims only after admission, and not which container has what.
+The node's ResourceSlices are watched, and so are DeviceClasses once the node has a slice. ResourceClaims
+cannot be selected by node, so each is read by name when its pod appears. One read is enough, because an
+allocation does not change while the pod exists.
+
+PodResources is no substitute: it shows claims only after admission, and not which container uses which
+device.
 """
 
 from __future__ import annotations
@@ -54,7 +57,10 @@ ClaimKey = tuple[str, str, str]
 
 
 class ClaimTracker(Feature):
-    """Locates the devices of the node's claims. ``codes`` has the last response by API resource."""
+    """Locates the devices of the node's claims.
+
+    ``codes`` has the last response code for each API resource.
+    """
 
     def __init__(self, services: NodeServices, *, cluster: Cluster) -> None:
         super().__init__(services)
@@ -78,7 +84,7 @@ class ClaimTracker(Feature):
         self._plugin_resources: frozenset[ResourceName] = frozenset()
         self._pods: dict[PodKey, Pod] = {}
         self._budget = Budget()
-        # An allocation, or why the last request gave none.
+        # Each claim's allocation, or the reason why the last request returned none.
         self._allocations: dict[ClaimKey, Allocation | str] = {}
         self._resolved: dict[PodKey, PodClaims] = {}
         self._requests = asyncio.Semaphore(PARALLEL_REQUESTS)
@@ -102,7 +108,7 @@ class ClaimTracker(Feature):
 
     @property
     def dropped(self) -> Mapping[str, int]:
-        """The number of objects beyond the budget, by API resource."""
+        """The number of objects that were dropped to stay within the memory budget, by API resource."""
         stores = {store.kind.plural: store.budget.dropped for store in (self._slices, self._classes)}
         return stores | {CLAIMS: self._budget.dropped}
 
@@ -121,7 +127,7 @@ class ClaimTracker(Feature):
         )
 
     def after_list(self, state: NodeState) -> None:
-        """Note which resources device plugins serve: the scheduler prefers them to a DeviceClass."""
+        """Record the resources that device plugins serve. The scheduler prefers those to a DeviceClass."""
         snapshot = self._node.now.snapshot() if self._cards else None
         states = snapshot.device_states if snapshot else {}
         served = frozenset(name for name, state in states.items() if state.table.healthy or state.in_use)
@@ -181,7 +187,7 @@ class ClaimTracker(Feature):
                 await self._claims_due.wait()
 
     async def _read_claims_of(self, pod: Pod) -> None:
-        """Read a few claims at a time, and one after a failure, so that no pod can delay the others much."""
+        """Read a few claims at a time, and only one after a failure, so that no pod delays others much."""
         backoff = Backoff(first_seconds=0.2, longest_seconds=60.0, chance=random.random)
         unread = [key for key in _claim_keys(pod) if not isinstance(self._allocations.get(key), Allocation)]
         count = PARALLEL_REQUESTS
@@ -223,7 +229,8 @@ class ClaimTracker(Feature):
 
     async def _watch(self, store: ObjectStore[Any], selection: Selection) -> None:
         def failed(error: PeerError) -> None:
-            # Most clusters without these permissions have no DRA, and the pod watch reports an outage.
+            # Warn only if a pod has claims: most clusters without these permissions do not use DRA, and the
+            # pod watch already reports an outage.
             if self._pods and error.code != NOT_FOUND:
                 self._failures.happened(error.code, reason=str(error))
 
@@ -273,7 +280,8 @@ class ClaimTracker(Feature):
             self.after_list(self._node.now)
 
     def _set_cards(self, cards: Mapping[DeviceKey, Card]) -> None:
-        # A restarting driver loses its slices, and dranet drops a NIC that it has moved into a pod.
+        # Keep claimed cards that no slice lists any more. A restarting driver loses its slices, and dranet
+        # stops listing a NIC that it has moved into a pod.
         allocations = (found for found in self._allocations.values() if isinstance(found, Allocation))
         claimed = {key for allocation in allocations for key in allocation.of("")}
         self._cards = {key: card for key, card in self._cards.items() if key in claimed} | dict(cards)
@@ -318,7 +326,10 @@ class ClaimTracker(Feature):
         return PodClaims(pod.uid, {name: blocks for name, blocks in containers.items() if blocks}, problem)
 
     def _are_remote(self, missing: Iterable[DeviceKey], allocation: Allocation) -> bool:
-        """Return whether the claim's local devices are known, and these are of pools outside the node."""
+        """Return whether the ``missing`` devices belong to pools outside this node.
+
+        That is assumed only if some other device of the claim is known to be local.
+        """
         if self._slices.budget.dropped or not any(key in self._cards for key in allocation.of("")):
             return False
         pools = {key[:2] for key in missing}

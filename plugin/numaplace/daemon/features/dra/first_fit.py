@@ -11,7 +11,7 @@ from numaplace.daemon.features.dra.cards import Card
 from numaplace.daemon.features.dra.objects import DeviceClass, DeviceKey, SliceDevice
 
 MAX_ORDERS = 4 * MAX_RESOURCES
-"""Bounds the work for the labels on the event loop. A node with so many already reports missing labels."""
+"""Bounds the work for the fit labels on the event loop. A node with this many already lacks some labels."""
 
 
 def first_fit_orders(

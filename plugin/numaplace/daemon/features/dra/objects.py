@@ -1,4 +1,4 @@
-"""ResourceSlices, DeviceClasses and ResourceClaims of ``resource.k8s.io/v1`` as values."""
+"""Decodes the ResourceSlices, DeviceClasses and ResourceClaims of ``resource.k8s.io/v1``, and stores them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from numaplace.util.errors import PeerError
 API = "/apis/resource.k8s.io/v1"
 MAX_CLAIM_BYTES = 2 << 20
 MAX_RESULTS = 64
-"""Devices of one claim; the API server allows fewer."""
+"""The limit on the devices of one claim. The API server's own limit is lower."""
 
 Value = int | str | bool
 DeviceKey = tuple[str, str, str]
@@ -33,7 +33,7 @@ _ADDRESSES = ("{driver}/parentPciAddr", f"{_STANDARD}/pciBusID", "{driver}/pciAd
 _NUMA_NODES = (f"{_STANDARD}/numaNode", "{driver}/numaNode", "{driver}/numa", "{driver}/numaNodeID",
                "dra.net/numaNode")  # fmt: skip
 
-# CPython's overhead, rounded up; a device's includes its card.
+# Estimates of CPython's memory overhead, rounded up. That of a device includes its ``Card``.
 _OBJECT_BYTES, _DEVICE_BYTES, _TEXT_BYTES = 512, 768, 64
 
 _TEXT = r"""(?:"[^"\\]*"|'[^'\\]*')"""
@@ -42,7 +42,7 @@ _EQUALITY = re.compile(
     rf"\s*==\s*(?P<value>{_TEXT}|true|false|-?[0-9]{{1,18}})"
 )
 _DRIVER = ""
-"""The name under which the driver counts as an attribute."""
+"""The attribute name under which a device's driver is stored, so that selectors treat it like any other."""
 
 
 class _Meta(msgspec.Struct):
@@ -149,10 +149,13 @@ class _Claim(msgspec.Struct):
 
 @dataclass(frozen=True, slots=True)
 class SliceDevice:
-    """An entry of a slice. ``counter_set`` is the first it consumes. ``shared``: it serves many claims.
+    """A device in a ResourceSlice.
 
-    ``addresses`` and ``numa_nodes`` are attributes' values, the most reliable first. Classes only test for
-    equality, so a ``_digest`` of each attribute is enough for them.
+    - ``digests`` has a hash of each attribute. That is enough, because only selectors that test for equality
+      are supported.
+    - ``addresses`` and ``numa_nodes`` are the values of the matching attributes, the most reliable first.
+    - ``counter_set`` is the first counter set that the device consumes.
+    - ``shared`` is true if the device can be allocated to several claims.
     """
 
     key: DeviceKey
@@ -171,7 +174,7 @@ class SliceDevice:
 
 @dataclass(frozen=True, slots=True)
 class ResourceSlice:
-    """``pool`` is (driver, pool name)."""
+    """One slice of a pool's devices. ``pool`` is (driver, pool name)."""
 
     name: str
     pool: tuple[str, str]
@@ -186,7 +189,11 @@ class ResourceSlice:
 
 @dataclass(frozen=True, slots=True)
 class DeviceClass:
-    """``resource`` is its extended resource, if any. Selectors that are not understood select nothing."""
+    """A DeviceClass. ``resource`` is its extended resource name, if it has one.
+
+    ``conditions`` has the attribute hashes that a device must have. It is ``None`` if a selector is not
+    supported, and the class then selects nothing.
+    """
 
     name: str
     resource: str = ""
@@ -202,7 +209,7 @@ class DeviceClass:
 
 @dataclass(frozen=True, slots=True)
 class Allocation:
-    """A claim's devices with their requests' names. ``local``: at least one is on the node."""
+    """A claim's devices, each with the name of its request. ``local``: at least one is on this node."""
 
     results: tuple[tuple[str, DeviceKey], ...]
     local: bool
@@ -212,7 +219,7 @@ class Allocation:
         return _OBJECT_BYTES + sum(_TEXT_BYTES + _texts_bytes((name, *key)) for name, key in self.results)
 
     def of(self, request: str) -> list[DeviceKey]:
-        """Return the devices of a request and its alternatives; those of all requests for ``""``."""
+        """Return the devices of a request, including its subrequests. For ``""``, return all devices."""
         return [key for name, key in self.results if request in ("", name, name.partition("/")[0])]
 
 
@@ -329,7 +336,10 @@ T = TypeVar("T", bound=_Stored)
 
 
 class ObjectStore(Generic[T]):
-    """Cluster-scoped objects by name, for a ``Watch``. ``on_change`` follows each list and event."""
+    """Stores cluster-scoped objects by name for a ``Watch``.
+
+    Calls ``on_change`` after each list and event.
+    """
 
     def __init__(self, kind: Kind[T], share: Share, on_change: Callable[[], None]) -> None:
         self.kind = kind

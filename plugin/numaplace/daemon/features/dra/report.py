@@ -1,4 +1,4 @@
-"""Reports claimed devices. It also runs without an API server, where PodResources shows unlocated claims."""
+"""Reports claimed devices. Without an API server, it reports the unlocated claims in PodResources."""
 
 from __future__ import annotations
 

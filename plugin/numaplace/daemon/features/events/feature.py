@@ -19,7 +19,7 @@ from numaplace.daemon.features.events.texts import Answers, notes_of, override_n
 
 
 class Steering(Protocol):
-    """Explains the NUMA nodes of granted devices; the text is empty if steering did not change them."""
+    """Explains the NUMA nodes of allocated devices. The text is empty if steering did not affect them."""
 
     def effect_text(self, resource: ResourceName, ids: Collection[DeviceId], mask: int) -> str: ...
 
@@ -31,7 +31,7 @@ class Relay(Protocol):
 
 
 class EventsFeature(Feature):
-    """Also runs the sender that the other features queue their Events with."""
+    """Sends the placement Events, and runs the sender through which the other features send theirs."""
 
     def __init__(
         self, services: NodeServices, *, cluster: Cluster, steering: Steering, relay: Relay | None
@@ -67,7 +67,8 @@ class EventsFeature(Feature):
             return
         if view.nri:
             ours.add(CPU)
-        # As in ``report``, the CPUs from NRI and the claimed devices count for a split.
+        # As in the ``report`` command, CPUs from NRI and claimed devices count when deciding whether a
+        # container is split across NUMA nodes.
         snapshot, kinds = view.with_claims(state.claims).snapshot, kinds_of(view.located)
         joined = {pod.key: pod for pod in snapshot.pods}
         not_chosen = self._relay.not_chosen() if self._relay else {}

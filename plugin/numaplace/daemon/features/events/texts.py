@@ -1,4 +1,4 @@
-"""What an Event says about a container's devices: where they are, and why, if we were asked."""
+"""Builds the Events about a container's devices: their NUMA nodes, and why numaplace chose them."""
 
 from __future__ import annotations
 
@@ -26,13 +26,16 @@ PLACED, SPLIT, IGNORED = "NUMAPlaced", "NUMASplit", "NUMAOverrideIgnored"
 NOT_PLACED = "NUMANotPlaced"
 MAX_ANSWERS = 512
 REMEMBERED_SECONDS = 300.0
-"""An answer that no List has shown by then was not followed; the devices may be another pod's later."""
+"""How long a response to GetPreferredAllocation is kept.
+
+If no List has shown its devices by then, the kubelet did not follow it, and another pod may get them later.
+"""
 
 MAX_IDS = 4
 
 
 class Answers:
-    """Our latest answers by resource and ids, until the pod that got them is seen."""
+    """The latest responses to GetPreferredAllocation, by resource and ids, until a List shows their pod."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
@@ -49,11 +52,11 @@ class Answers:
 
 
 Steered = Callable[[ResourceName, Collection[DeviceId], int], str]
-"""Resource, ids and the mask of their NUMA nodes -> what steering did about them; empty: nothing."""
+"""Takes a resource, device ids and their NUMA mask. Describes steering's effect, or returns ""."""
 
 
 PairsOf = Callable[[ContainerUse], Sequence[Pair]]
-"""The pairs of GPU and NIC that a container holds."""
+"""Returns the pairs of GPU and NIC that a container holds."""
 
 
 def notes_of(
@@ -69,9 +72,11 @@ def notes_of(
     splits: Iterable[Misaligned],
     claimed: Collection[ResourceName] = (),
 ) -> Iterator[Note]:
-    """Yield an Event for each container with devices of ``ours``, and for each split one with any devices.
+    """Yield the Events of a pod's containers.
 
-    ``not_chosen`` are the resources that should be ours, with the reasons. Their containers get a warning.
+    A container gets one if it has devices of the resources ``ours``, or has any devices and is *split*: it
+    spans more NUMA nodes than it needs. ``not_chosen`` has the resources whose devices numaplace should have
+    chosen and did not, with the reasons. Their containers get a warning.
     """
     ours = set(ours).difference(not_chosen)
     by_container = {split.container.name: split for split in splits}
@@ -111,7 +116,7 @@ def notes_of(
 
 
 def override_note(spec: Pod, allowed: Collection[PodOverride]) -> Note | None:
-    """Return what to say on a pod with annotations that do not count; ``None`` if there are none."""
+    """Return a warning about the pod's annotations that are ignored, or ``None`` if there are none."""
     ignored = for_pod(PolicyOptions(), spec.annotations, allowed).ignored
     if not ignored:
         return None
@@ -134,13 +139,13 @@ def _not_placed_text(causes: Mapping[ResourceName, str]) -> str:
 
 
 def _blocks(container: ContainerUse) -> list[DeviceBlock]:
-    """Return one block per resource, by name: List has one per set of NUMA nodes."""
+    """Return one block for each resource, sorted by name. A List has one for each set of NUMA nodes."""
     held = ids_by_resource(container.devices)
     return [DeviceBlock(name, tuple(sorted(ids))) for name, ids in sorted(held.items())]
 
 
 def _masks(block: DeviceBlock, snapshot: Snapshot) -> list[int]:
-    """Return the NUMA masks of the devices that have one, by our own knowledge: List may lack it."""
+    """Return the devices' known NUMA masks. They come from the snapshot, because a List may lack them."""
     states = snapshot.devices(block.resource)
     return [state.mask for one in block.ids if (state := states.get(one)) is not None and state.mask]
 
@@ -161,12 +166,12 @@ def _reasons(
     answers: Answers,
     steered: Steered,
 ) -> list[str]:
-    """Return a sentence for each resource. Paired resources share the sentence of the one that decided."""
+    """Return a sentence for each resource. Paired resources share that of the one that decided."""
     paired = {one for pair in pairs for one in pair.ids}
     sentences, of_pairs = [], []
     for block in blocks:
         placement = answers.take(block.resource, block.ids)
-        # Steering left the rest to choose from, so it comes first.
+        # Steering's reason has priority, because steering limited the devices that could be chosen.
         by_steering = steered(block.resource, block.ids, union_of(_masks(block, snapshot)))
         if paired.isdisjoint(block.ids):
             sentences.append(f"{block.resource}: {by_steering or _why(placement)}")

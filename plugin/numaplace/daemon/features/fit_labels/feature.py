@@ -1,7 +1,8 @@
 """Keeps the Node's fit labels up to date, and removes them when the daemon stops serving the node.
 
-The scheduler decides on the labels that it last saw, so a change is written at once, from the pod's spec if
-the kubelet has not listed the pod yet. Further changes within a second are merged into one write.
+The *fit labels* tell the scheduler which requests the node can still align (``core.scheduling.labels``). The
+scheduler uses the labels that it last saw, so a change is written at once. A pod that the kubelet has not
+listed yet is counted by its spec. Further changes within a second are merged into one write.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _ADVICE = "allow get and patch of nodes, as the chart does with a goal, or set c
 
 
 class Gate(Protocol):
-    """``on_allowed`` is called with each pod that may be bound to the node, and its planned NUMA nodes."""
+    """The binding gate. ``on_allowed`` is called with each pod that it allows, and its planned NUMA nodes."""
 
     @property
     def on_allowed(self) -> Subscribers[[Pod, tuple[int, ...]]]: ...
@@ -44,10 +45,11 @@ class Gate(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class LabelTimes:
-    """Seconds. ``write`` lies between two writes, and ``compute`` between two computations.
+    """Durations in seconds.
 
-    The Node is read about every ``verify`` seconds, to undo changes by others. ``remove`` limits the delay
-    of a shutdown or handover.
+    ``write`` is the shortest pause between two writes, and ``compute`` between two computations. The Node is
+    read about every ``verify`` seconds, to undo changes by other clients. ``remove`` limits how long removing
+    the labels may delay a shutdown or handover.
     """
 
     write: float = 1.0
@@ -107,7 +109,8 @@ class FitLabelsFeature(Feature):
         self._arrivals.follow(specs)
         self._bound = frozenset(specs.pods)
         if not before <= self._bound:
-            # Twice: the kubelet may learn of a forced deletion later than the daemon.
+            # A pod has gone. Request two Lists, because the kubelet may learn of a forced deletion later than
+            # the daemon.
             self._lists_due = 2
         self._changed.set()
 

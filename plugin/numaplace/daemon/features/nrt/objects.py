@@ -1,8 +1,8 @@
-"""The node's NodeResourceTopology object, which schedulers read (``topology.node.k8s.io/v1alpha2``).
+"""Reads and writes the node's NodeResourceTopology object (``topology.node.k8s.io/v1alpha2``).
 
-There is one object for each node, so it can have one producer only. Another one is noticed by its trace in
-the object, or because the object changes under us. We stop then: two producers with different views would
-make a scheduler change its mind every few seconds.
+Each node has one object, so it can have only one producer. Another producer is detected by its entry in
+``managedFields``, or by a conflicting change. numaplace then stops writing, because two producers with
+different views would make the scheduler's data flip every few seconds.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ from numaplace.util.errors import PeerError
 API_VERSION = "topology.node.k8s.io/v1alpha2"
 OBJECTS = f"/apis/{API_VERSION}/noderesourcetopologies"
 MANAGER = "numaplace"
-"""What the API server calls us in ``managedFields``: the first part of the user agent."""
+"""numaplace's name in ``managedFields``. The API server takes it from the start of the user agent."""
 
 WRITTEN_AT = "numaplace.io/written-at"
-"""An annotation that makes each write a change: a scheduler then tries pods again that found no place."""
+"""An annotation that makes each write a change, so that the scheduler retries unschedulable pods."""
 
 OTHER_PRODUCER = "OTHER_PRODUCER"
-"""``PeerError.code`` when somebody else writes the object; the text is who."""
+"""The ``PeerError.code`` if another client writes the object. The error's text is that client's name."""
 
 NO_DEFINITION = "NO_DEFINITION"
-"""``PeerError.code`` when the cluster does not know the kind of object."""
+"""The ``PeerError.code`` if the cluster lacks the CustomResourceDefinition."""
 
 RECENT = timedelta(minutes=3)
-"""Other producers write at least once a minute. One that has not written for so long has gone."""
+"""Other producers write at least once a minute. One that has not written for this long has stopped."""
 
 _UNKNOWN = "an unknown client"
 _FORBIDDEN = "403"
@@ -46,7 +46,7 @@ _MAX_BYTES = 4 << 20
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """What the object says. ``attributes`` are those of the node."""
+    """The content of the object. ``attributes`` apply to the whole node, and each zone is a NUMA node."""
 
     topology: NumaTopology
     zones: Zones
@@ -105,9 +105,9 @@ class _Found(msgspec.Struct):
 
 @dataclass(slots=True)
 class NodeResourceTopology:
-    """Writes the object of one node. ``wall`` gives the time with a zone.
+    """Writes the object of one node. ``wall`` returns the current time, with a time zone.
 
-    ``find_node_uid`` makes the node the object's owner, so that the object is deleted with the node.
+    With ``find_node_uid``, the Node becomes the object's owner, so that both are deleted together.
     """
 
     client: ApiClient
@@ -118,15 +118,15 @@ class NodeResourceTopology:
     _node_uid: str = field(default="", init=False)
 
     async def is_intact(self) -> bool:
-        """Return whether the object still has the content of the last write. ``PeerError``."""
+        """Return whether the object still has the content of the last write. Raises ``PeerError``."""
         found = await self._found()
         return found is not None and self._present is not None and found.has(_fields_of(self._present))
 
     async def write(self, content: Content) -> None:
         """Create or replace the object.
 
-        ``PeerError`` with a code of the client, ``OTHER_PRODUCER`` or ``NO_DEFINITION``. After a failure the
-        object is read again.
+        Raises ``PeerError`` with one of the API client's codes, ``OTHER_PRODUCER`` or ``NO_DEFINITION``.
+        After a failure, the next write reads the object again first.
         """
         fields = content.fields()
         present, self._present = self._present, None
@@ -141,13 +141,13 @@ class NodeResourceTopology:
                 raise
             now = await self._found()
             if now is not None and now.has(fields):
-                # A request is repeated when its answer is lost.
+                # The write has succeeded: the client repeats a request whose response was lost.
                 self._present = now
                 return
             if now is not None and not (present is not None and now.has(_fields_of(present))):
                 other = _other_writer(now)
                 raise PeerError(other.manager if other else _UNKNOWN, code=OTHER_PRODUCER) from error
-            # Somebody has changed its labels, or deleted it, perhaps with its node.
+            # Another client has changed only the metadata, or deleted the object, perhaps with its Node.
             await self._find_owner()
             self._present = await self._put(now, fields)
 
@@ -160,7 +160,7 @@ class NodeResourceTopology:
             raise
 
     async def _find_owner(self) -> None:
-        """Read the node's UID. A deleted node stays the owner: a new object must not outlive it either."""
+        """Read the Node's UID. A deleted Node stays the owner, so that a new object is deleted as well."""
         if self.find_node_uid is None:
             return
         try:
@@ -176,7 +176,7 @@ class NodeResourceTopology:
         return [*(owner for owner in present if owner.get("kind") != "Node"), node]
 
     def _check_producers(self, found: _Found | None) -> None:
-        """Refuse to take over an object that somebody else keeps up to date."""
+        """Raise ``PeerError`` if another client has written the zones recently."""
         other = _other_writer(found)
         if other is not None and self.wall() - _time_of(other) < RECENT:
             raise PeerError(other.manager or _UNKNOWN, code=OTHER_PRODUCER)
@@ -196,7 +196,7 @@ class NodeResourceTopology:
                 raise
         meta = present.metadata
         metadata["resourceVersion"] = meta.resource_version
-        # What others have added stays.
+        # Keep the annotations, labels and owners that other clients have added.
         metadata["annotations"] = (meta.annotations or {}) | written_at
         if meta.labels:
             metadata["labels"] = meta.labels
@@ -232,7 +232,7 @@ def _read(body: bytearray) -> _Found:
 
 
 def _other_writer(found: _Found | None) -> _Managed | None:
-    """Return who else has written the zones last."""
+    """Return the ``managedFields`` entry of the last other client that wrote the zones."""
     managed = (found.metadata.managed_fields if found else None) or ()
     others = [one for one in managed if "f:zones" in one.fields_v1 and one.manager != MANAGER]
     return max(others, key=_time_of, default=None)

@@ -1,4 +1,4 @@
-"""Builds the ``/topology`` response, and counts pairs for ``/metrics``."""
+"""Builds the ``/topology`` response, and counts the pairs of GPU and NIC for ``/metrics``."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Paired = tuple[PodUse, ContainerUse, Sequence[Pair]]
 
 
 def paired_containers(state: NodeState, closeness: Closeness) -> Iterator[Paired]:
-    """Yield the containers that hold pairs."""
+    """Yield the containers that hold pairs of GPU and NIC."""
     for pod in state.claims.joined(state.observation.pods if state.observation is not None else ()):
         for container in pod.containers:
             if pairs := container_pairs(container, located=state.located, closeness=closeness):
@@ -26,7 +26,7 @@ def paired_containers(state: NodeState, closeness: Closeness) -> Iterator[Paired
 
 
 def containers_by_level(state: NodeState, closeness: Closeness) -> Mapping[Level, int]:
-    """Return how many containers have their worst pair at each level."""
+    """Count the containers by the PCI distance (``Level``) of their most distant pair."""
     return Counter(worst_level(pairs) for _, _, pairs in paired_containers(state, closeness))
 
 

@@ -1,6 +1,7 @@
-"""Classifies the resources whose source reports no PCI paths: those of vendors' device plugins.
+"""Finds the kind and the PCI path of devices that vendors' plugins list without them.
 
-It does not matter whether a plugin registers with us or with the kubelet: the ids lead to the PCI functions.
+It does not matter whether a plugin registers with numaplace or with the kubelet, because the device ids lead
+to the PCI functions.
 """
 
 from __future__ import annotations
@@ -28,12 +29,12 @@ from numaplace.daemon.resources.sources import roots_of
 from numaplace.util.threads import in_thread_until_done
 
 LIMIT_SECONDS = 5.0
-"""A lookup takes milliseconds of CPU time; after this it is reported and repeated."""
+"""A lookup takes milliseconds of CPU time. After this time it is reported as late, and retried."""
 
 _T = TypeVar("_T")
 
 Descriptions = Mapping[ResourceName, Mapping[DeviceId, tuple[int, DeviceKind]]]
-"""The mask of each device's NUMA nodes and its stated kind, by resource. Its health does not matter."""
+"""The NUMA mask and the reported kind of each device, by resource. Health is irrelevant here."""
 
 
 class PairsFeature(Feature):
@@ -66,7 +67,7 @@ class PairsFeature(Feature):
         self._note_changes()
 
     async def classified(self) -> None:
-        """Return when the host has been read for all known devices. The caller limits the time."""
+        """Return when the host has been read for all known devices. The caller must set a timeout."""
         self._note_changes()
         await self._is_current.wait()
 
@@ -99,7 +100,7 @@ class PairsFeature(Feature):
         directories = (config.kubelet.device_plugin_directory, config.relay.directory)
         located = await self._look_up(partial(_locate, self._roots, described, directories))
         if described != _without_place(self._node_state.now):
-            # The result would replace the positions of devices that were discovered meanwhile.
+            # The devices have changed during the lookup. This result would overwrite the new ones' positions.
             self._due.set()
             return
         self._known = described
@@ -111,7 +112,10 @@ class PairsFeature(Feature):
 
 
 def _without_place(state: NodeState) -> Descriptions:
-    """Leave out a resource without devices, which keeps its classification while its plugin restarts."""
+    """Return the devices of the resources that report no PCI paths.
+
+    A resource without devices is omitted, so that it keeps its classification while its plugin restarts.
+    """
     found = {
         name: {device.id: (device.mask, device.kind) for device in devices.values()}
         for name, devices in state.devices.items()

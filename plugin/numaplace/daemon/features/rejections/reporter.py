@@ -1,4 +1,7 @@
-"""A Warning Event with the cause for each pod that the kubelet rejects, and a record for ``explain``."""
+"""Sends a Warning Event with the cause for each pod that the kubelet rejects.
+
+It also records the cause for the ``explain`` command.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +28,14 @@ from numaplace.util.threads import in_thread
 REASON = "NUMARejected"
 OWNER_BURST = 3
 OWNER_REFILL_SECONDS = 300.0
-"""The pods of one controller get ``OWNER_BURST`` Events, then one in this time."""
+"""The pods of one controller get ``OWNER_BURST`` Events, and then one in each such period."""
 
 MAX_WAITING = 128
 MAX_REMEMBERED = 1024
 LIST_SECONDS = 5.0
 SEARCH_SECONDS = 3.0
 PAUSE_SECONDS = 0.2
-"""Between two Lists for rejected pods: decisions need the kubelet's rate limit, too."""
+"""The pause between two Lists for rejected pods. It leaves the kubelet's rate limit to decisions."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +69,7 @@ class RejectionsFeature(Feature):
         return {Rejections.PATH: self._endpoint}
 
     def _rejected(self, refused: Refused) -> None:
-        """Queue a rejected pod; never waits."""
+        """Queue a rejected pod without blocking."""
         if not self.services.acts():
             return
         room = len(self._waiting) < MAX_WAITING
@@ -107,7 +110,7 @@ class RejectionsFeature(Feature):
         cause = await self._explainer.explain(pod, now, search_seconds=SEARCH_SECONDS)
         result, text = _finding(cause, refused.reason)
         if result is RejectionResult.MISMATCH:
-            # The List came after the rejection: a pod in the way may have ended in between.
+            # The List was taken after the rejection, and a pod that held the resources may have ended since.
             earlier = await self._explainer.explain(pod, before, search_seconds=0)
             if _finding(earlier, refused.reason)[0] is RejectionResult.EXPLAINED:
                 result = RejectionResult.CHANGED
@@ -140,7 +143,11 @@ class RejectionsFeature(Feature):
 
 
 def _finding(cause: Cause, reason: str) -> tuple[RejectionResult, str]:
-    """Return the Event's text. The model's cause counts only if its reason is the kubelet's."""
+    """Return the result and the Event's text.
+
+    The cause that numaplace's model finds is reported only if the model rejects the pod for the same reason
+    as the kubelet.
+    """
     if cause.prediction is None:
         return RejectionResult.UNKNOWN, summary(cause)
     if cause.prediction.reason == reason:
@@ -161,7 +168,7 @@ def _no_node() -> None:
 
 
 def _fingerprint(moment: NodeAtMoment) -> int | None:
-    """Return a hash of the node's policy, capacity and holdings."""
+    """Return a hash of the node's policy, capacity and allocations, to detect that the node has changed."""
     node = moment()
     if node is None:
         return None

@@ -1,4 +1,4 @@
-"""Adds the variables to Allocate's responses, and completes them through NRI.
+"""Adds the ``NUMAPLACE_GPU_*`` variables to Allocate's responses, and completes them through NRI.
 
 The kubelet calls Allocate for a container's resources in random order. If several responses have a variable,
 a random one wins at each start of the container (``deviceRunContainerOptions``). So a later response cannot
@@ -42,16 +42,19 @@ from numaplace.util.patience import patient_timeout
 from numaplace.util.threads import in_thread
 
 LEAST_LIMIT_SECONDS = 0.5
-"""The time limit in Allocate, unless ``deadline`` is longer. The work usually takes a few milliseconds."""
+"""The timeout in Allocate, unless the setting ``deadline`` is longer. The work takes a few milliseconds."""
 
 _OMITTED = "a container may lack NUMAPLACE_GPU_* variables"
 
 Found = dict[str, str]
-"""The variables that are certain so far. A search adds to them, so that they outlast its failure."""
+"""The variables that are certain so far. A search adds to this in place, so they survive its failure."""
 
 
 class VariablesFeature(Feature):
-    """``claims`` locates DRA's devices. No failure here reaches the kubelet or the container runtime."""
+    """Computes the variables. No error here reaches the kubelet or the container runtime.
+
+    ``claims`` locates DRA's devices, and ``classifier`` finds out which resources are GPUs and NICs.
+    """
 
     def __init__(self, services: NodeServices, *, claims: ClaimSource | None, classifier: Classifier) -> None:
         super().__init__(services)
@@ -74,12 +77,12 @@ class VariablesFeature(Feature):
     async def added_to(
         self, allocation: Awaitable[pb.AllocateResponse], call: DeviceBlock
     ) -> pb.AllocateResponse:
-        """Return the plugin's reply to Allocate with the variables. The plugin's own variables stay."""
+        """Return the plugin's response to Allocate with the variables added. Its own variables are kept."""
         there = self._hardware.located(call.resource)
         if (there.is_final and there.kind is DeviceKind.OTHER) or not call.ids:
             return await allocation
         if there.known_kind is DeviceKind.GPU:
-            # GPUs are known by their ids, so the search can run while a vendor plugin works.
+            # GPUs are identified by their ids alone, so the search can run during the vendor plugin's call.
             search = asyncio.create_task(self._search(call))
             try:
                 reply, found = await allocation, await search
@@ -91,7 +94,8 @@ class VariablesFeature(Feature):
             found = await self._search(call)
         for response in reply.container_responses:
             envs = response.envs
-            # Another resource's response would compete with the plugin's, so such a name is left to it.
+            # If any plugin sets one of these variables, numaplace never sets it. A value in another
+            # resource's response would compete with the plugin's.
             self._set_by_plugins.update(NAMES.intersection(envs))
             for name in found.keys() - self._set_by_plugins:
                 envs[name] = found[name]
@@ -111,11 +115,11 @@ class VariablesFeature(Feature):
         if IDS in present and NIC_PCI in present:
             return {}
         found: Found = {}
-        # The runtime's own limit runs on the wall clock, also while the daemon waits for a CPU.
+        # Not ``patient_timeout``: the runtime's deadline also runs while the daemon waits for a CPU.
         limit = asyncio.timeout(limit_seconds)
         await self._guarded(self._at_creation(found, pod, container), limit, pod="/".join(key))
         if IDS in present and present[IDS] != found.get(IDS):
-            # Further entries would not line up with those that the container has.
+            # The container's variables describe other GPUs, so further ones would not match their entries.
             return {}
         return {variable: value for variable, value in found.items() if variable not in present}
 
@@ -145,7 +149,7 @@ class VariablesFeature(Feature):
         self.services.log.info(_OMITTED, reason=reason, detail=detail, **subject)
 
     async def _search(self, call: DeviceBlock) -> Found:
-        # gRPC sends a call in a task of its own. The call to the vendor plugin leaves first.
+        # Yield once, so that gRPC's task sends the call to the vendor plugin before the search starts.
         await asyncio.sleep(0)
         found: Found = {}
         limit = patient_timeout(self._limit_seconds)
@@ -159,7 +163,8 @@ class VariablesFeature(Feature):
         if not gpu_resources:
             return
         if gpu_resources == [call.resource]:
-            # These are all GPUs of the container, whichever container it is.
+            # The node has only this GPU resource, so the call has all GPUs of its container. The container
+            # need not be identified for them.
             await self._add_gpus(found, {call.resource: call.ids})
             if DeviceKind.NIC not in kinds.values() and not self._hardware.has_rdma:
                 return
@@ -178,7 +183,10 @@ class VariablesFeature(Feature):
         await self._add_all(found, recipient, coming=())
 
     async def _add_all(self, found: Found, recipient: Recipient, *, coming: Collection[ResourceName]) -> None:
-        """Add the variables that are final. Allocate calls for ``coming`` resources will reach numaplace."""
+        """Add the variables whose values are final.
+
+        ``coming`` are the resources whose later Allocate calls will reach numaplace.
+        """
         devices = await self._devices_of(recipient)
         gpu_ids = {name: devices[name] for name in self._of_kind(DeviceKind.GPU, devices)}
         nic_ids = {name: devices[name] for name in self._of_kind(DeviceKind.NIC, devices)}
@@ -213,12 +221,12 @@ class VariablesFeature(Feature):
         return gpus
 
     async def _devices_of(self, recipient: Recipient) -> Held:
-        """Return the container's allocated and claimed ids. A resource that is still to come has none."""
+        """Return the container's allocated and claimed ids. A resource that is not allocated yet has none."""
         held = ids_by_resource((*recipient.devices, *await self._claimed(recipient)))
         limits = recipient.container.limits
         requested = {name for name in limits if limits[name] and is_device(name) and has_hardware(name)}
         if self._without_capacity(requested):
-            # Either its plugin has just registered, or it is an extended resource without devices.
+            # The resource's plugin may have just registered, or it is an extended resource without devices.
             await self.services.poller.live_with_capacity(timeout_seconds=self._limit_seconds)
         await self._classifier.classified()
         paired = {*self._of_kind(DeviceKind.GPU, requested), *self._of_kind(DeviceKind.NIC, requested)}
@@ -228,7 +236,7 @@ class VariablesFeature(Feature):
         state = self.services.state.now
         others = resources.difference(state.devices, state.claims.devices)
         if others and state.observation:
-            # The kubelet reports a block for each device, so its blocks are searched last.
+            # The kubelet's list has a block for each device and can be long, so it is searched last.
             others.difference_update(block.resource for block in state.observation.allocatable.devices)
         return others
 

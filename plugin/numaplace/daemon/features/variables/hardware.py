@@ -31,7 +31,7 @@ from numaplace.metrics.labels import Omission
 from numaplace.util.threads import in_thread
 
 MAX_READ_AHEAD = 1024
-"""A resource with at most this many GPU devices is read whole, which saves the next pods a reading."""
+"""If a resource has at most this many GPU devices, all are read at once and cached for later pods."""
 
 Held = Mapping[ResourceName, Collection[DeviceId]]
 
@@ -39,7 +39,10 @@ _T = TypeVar("_T")
 
 
 class Hardware:
-    """GPUs are remembered for ``rescanInterval``. NICs are read each time: their names and links change."""
+    """Reads GPUs and NICs from the host.
+
+    GPUs are cached for ``rescanInterval``. NICs are read each time, because their names and links change.
+    """
 
     def __init__(self, services: NodeServices) -> None:
         self._services = services
@@ -52,14 +55,17 @@ class Hardware:
         """Whether the host had any RDMA device when GPUs were last read."""
 
     async def find_switch_ports(self) -> None:
-        """Read the NICs' VPD before the first pod arrives. That can take longer than Allocate may."""
+        """Read the NICs' Vital Product Data, which identifies the ports that only manage switches.
+
+        This runs before the first pod arrives, because it can take longer than Allocate may.
+        """
         await in_thread(self._switch_ports.read_ahead, name="switch-ports")
 
     def located(self, resource: ResourceName) -> Located:
         return self._services.state.now.located.get(resource, NOT_LOCATED)
 
     def note_reply(self, call: DeviceBlock, reply: pb.AllocateResponse) -> None:
-        """Remember the RDMA devices in a NIC resource's latest response, in case its ids name no NIC."""
+        """Remember the RDMA devices in the resource's latest response, for ids that do not identify a NIC."""
         self._responses[call.resource] = frozenset(call.ids), rdma_devices_in(reply)
 
     async def gpus(self, held: Held) -> list[Function]:
@@ -76,9 +82,10 @@ class Hardware:
         return found
 
     async def nics(self, held: Held) -> list[Network]:
-        """Return the NICs by network; ``OmittedError`` if some are unknown, since they may be nearer.
+        """Return the NICs, grouped by network.
 
-        A shared resource needs no ids.
+        Raises ``OmittedError`` if any cannot be located, because it might be the nearest. For a resource of
+        the RDMA shared plugin, the ids may be empty.
         """
         _check_number(held)
         found = {resource: await self._nics_of(resource, ids) for resource, ids in held.items()}
@@ -99,7 +106,7 @@ class Hardware:
         wanted = {*ids, *(others if len(others) <= MAX_READ_AHEAD else ())}
         stated, there = self._stated(resource, wanted, DeviceKind.GPU), self.located(resource)
         if there.plugin and there.plugin.has_iommu_group_ids:
-            # Only the classification knows that these numbers lead to GPUs.
+            # These ids are numbers of IOMMU groups. Only the resource's classification maps them to GPUs.
             stated = [
                 replace(gpu, address=there.port_of.get(DeviceId(gpu.id), gpu.address)) for gpu in stated
             ]

@@ -1,4 +1,8 @@
-"""Gathers the List, specs and checkpoint from which ``core.variables.recipient`` finds a call's container."""
+"""Finds the container of an Allocate call.
+
+This module reads the PodResources List, the pods' specs and the kubelet's checkpoint, and
+``core.variables.recipient`` evaluates them.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +20,11 @@ from numaplace.util.errors import PeerError
 from numaplace.util.threads import in_thread
 
 SPECS_SHARE = 0.2
-"""The part of the time limit for which the API server may lag behind the kubelet."""
+"""The fraction of the timeout that may be spent waiting for a spec from the API server."""
 
 
 class Recipients:
-    """Follows the kubelet's Allocate calls.
+    """Finds the *recipient* of each Allocate call: the container that gets the devices.
 
     An init container is in no List, and reaches the checkpoint only after its last call. So its earlier calls
     are remembered here, for one pod at a time.
@@ -37,7 +41,7 @@ class Recipients:
             self._pod, self._unlisted = None, {}
 
     async def of_call(self, call: DeviceBlock, *, limit_seconds: float) -> Recipient:
-        """Return the container of an open Allocate call, with the call's devices; else ``OmittedError``."""
+        """Return the container of an open Allocate call, with the call's devices. Raises ``OmittedError``."""
         await self._list(call, limit_seconds)
         await self._read_specs(call.resource, limit_seconds)
         possible = self._possible(call.resource, self._unlisted)
@@ -64,7 +68,10 @@ class Recipients:
         return {**written, **{key: (*written.get(key, ()), *held) for key, held in self._unlisted.items()}}
 
     async def _list(self, call: DeviceBlock, limit_seconds: float) -> None:
-        """Have a List with the container's earlier resources. That of the call's preference is enough."""
+        """Make sure that the last List is new enough to show the container's earlier resources.
+
+        The List that was requested for the preceding GetPreferredAllocation is enough.
+        """
         services = self._services
         state = services.state.now
         grant = state.ledger.granted(call.resource, call.ids, now_seconds=services.clock()).latest

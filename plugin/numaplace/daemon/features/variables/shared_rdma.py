@@ -3,7 +3,7 @@
 Its ids are only the numbers from 0, and each of them gives a container all NICs of the resource. These NICs
 appear nowhere but in its response to Allocate, which the kubelet may request after the GPUs'. The plugin's
 Allocate keeps no state and ignores the ids (``resourceServer.Allocate``), so numaplace calls it without any
-id. Whatever a plugin returns for no device, it does not reserve for one container.
+id. That call is harmless: a response for no device cannot reserve anything for a container.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ def rdma_devices_in(reply: pb.AllocateResponse) -> list[str]:
 
 
 async def request_rdma_devices(resource: ResourceName, plugin_directory: Path) -> list[str]:
-    """Return ``rdma_devices_in`` the plugin's response; empty without one. The caller limits the time."""
+    """Call the plugin, and return the RDMA devices in its response; empty if the call fails.
+
+    The caller must set a timeout.
+    """
     request = pb.AllocateRequest(container_requests=[pb.ContainerAllocateRequest()])
     for directory in (plugin_directory.parent / "plugins_registry", plugin_directory):
         with suppress(InputError, PeerError):
