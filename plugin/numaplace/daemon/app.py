@@ -1,10 +1,11 @@
-"""The daemon: from a configuration to servers, and what signals do to it.
+"""The daemon's main loop: starts a ``Node`` for the configuration, and handles signals.
 
-SIGTERM and SIGINT end it: streams end without an empty list, sockets are removed. SIGHUP loads the
-configuration again: a refused one changes nothing; of an accepted one, strategies, weights, deadlines and
-resources are changed in place, and anything about sockets, host roots, the API server or the HTTP address by
-another node, which takes over the connections to the kubelet and to vendors' plugins. If it cannot start (the
-HTTP port is taken), the former one goes on.
+SIGTERM and SIGINT stop the daemon. Its streams end without an empty device list, and its sockets are removed.
+
+SIGHUP reloads the configuration. An invalid one changes nothing. Strategies, weights, deadlines and resources
+are changed in place. A change of sockets, host roots, the API server or the HTTP address starts a new
+``Node``, which takes over the connections to the kubelet and to vendor plugins. If the new node cannot start,
+for example because its HTTP port is in use, the old one keeps running.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from numaplace.util.logs import EventLog, logging_to
 from numaplace.util.threads import in_thread
 
 HANDOVER_SECONDS = 10.0
-"""After a reload that needs another node, the former one ends at last, even if calls are in flight."""
+"""How long a node that a reload has replaced may keep running to finish its calls in flight."""
 
 Load = Callable[[], Loaded]
 _T = TypeVar("_T")
@@ -41,19 +42,19 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True)
 class Signals:
-    """What signals requested. Several SIGHUPs during a reload are one more reload; an end comes first."""
+    """The pending signals. Several SIGHUPs during a reload cause one more reload. Stopping has priority."""
 
     stop: asyncio.Event = field(default_factory=asyncio.Event)
     reload: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def reload_wanted(self) -> bool:
-        """Return whether a reload is requested, not the end; requests of a moment are one."""
+        """Wait for a signal; return true for a reload, and false if the daemon must stop."""
         wanted = await self.unless_stopped(asyncio.ensure_future(self.reload.wait()))
         self.reload.clear()
         return wanted is not None
 
     async def unless_stopped(self, future: asyncio.Future[_T]) -> _T | None:
-        """Return the future's result; ``None`` if an end is requested before; the future is cancelled."""
+        """Return the future's result. If the daemon must stop first, cancel it and return ``None``."""
         stop = asyncio.create_task(self.stop.wait())
         try:
             waiting: set[asyncio.Future[Any]] = {future, stop}
@@ -65,14 +66,14 @@ class Signals:
 
 
 async def serve(load: Load, watchdog: Watchdog, *, env: Mapping[str, str] | None = None) -> int:
-    """Run the daemon until a signal ends it; return the exit code.
+    """Run the daemon until a signal stops it; return the exit code.
 
-    ``load`` reads the configuration; its ``InputError`` at the start, and that of an address or directory
-    that cannot be used, are the caller's to report. ``env`` are the environment variables, the process's if
-    not given.
+    ``load`` reads the configuration. At the start, an invalid configuration or an unusable address or
+    directory raises ``InputError``, which the caller must report. ``env`` defaults to the process's
+    environment variables.
     """
     loaded = load()
-    # Sockets and files of ours are for our own user, whatever the process was started with.
+    # Only the daemon's own user may access its sockets and files, whatever umask it was started with.
     os.umask(os.umask(0o077) | 0o077)
     with logging_to() as log, _signals() as signals:
         log.info("starting", version=__version__)
@@ -108,7 +109,7 @@ def _refuse_empty(loaded: Loaded, served: Loaded) -> None:
 
 @dataclass(slots=True)
 class _Serving:
-    """A running node, its configuration as it is now, and what ends it."""
+    """A running node and its current configuration. Closing ``context`` stops the node."""
 
     node: Node
     loaded: Loaded
@@ -126,7 +127,7 @@ class _Daemon:
     box: BreakerBox = field(default_factory=BreakerBox)
 
     async def run(self, loaded: Loaded) -> None:
-        """Serve until the end is requested, with a new node for each configuration that needs one."""
+        """Serve until a signal stops the daemon, with a new node for each reload that needs one."""
         serving = await self._start(loaded)
         self._warn(loaded)
         try:
@@ -145,7 +146,7 @@ class _Daemon:
             await serving.context.aclose()
 
     async def _start(self, loaded: Loaded, *, former: _Serving | None = None) -> _Serving:
-        """Return the started node; ``InputError`` if it cannot be served: then the former one goes on."""
+        """Start a node. On ``InputError``, the ``former`` node keeps running."""
         if former is not None:
             await in_thread(partial(import_features, loaded.config), name="imports")
         node = Node(
@@ -165,15 +166,15 @@ class _Daemon:
         return _Serving(node, loaded, context)
 
     async def _retire(self, former: _Serving) -> None:
-        """End the former node once the calls that it was deciding have been answered."""
+        """Stop the former node once it has responded to its calls in flight."""
         await self.signals.unless_stopped(asyncio.ensure_future(former.node.resources.idle(HANDOVER_SECONDS)))
         await former.context.aclose()
 
     async def _follow_requests(self, serving: _Serving) -> Loaded | None:
-        """Serve reloads in place; return one that needs a new start, ``None`` when the end is requested."""
+        """Apply reloads in place. Return the first that needs a new node, or ``None`` to stop the daemon."""
         while await self.signals.reload_wanted():
             try:
-                # A file that hangs must not hold up the end.
+                # Read in a thread, so that a hanging file system cannot delay the shutdown.
                 loaded = await self.signals.unless_stopped(in_thread(self.load, name="configuration"))
                 if loaded is None:
                     break

@@ -11,7 +11,7 @@ from numaplace.core.state.node_state import NodeState
 from numaplace.util.recent import Recent
 
 BINDING_SECONDS = 3.0
-"""A pod that the gate has allowed counts for this long unless it is bound."""
+"""How long a pod that the binding gate has allowed counts as arriving while it is still unbound."""
 MAX_PODS = 128
 
 
@@ -28,6 +28,7 @@ class Arrivals:
         return bool(self._unbound)
 
     def allowed(self, pod: Pod, numa_nodes: tuple[int, ...]) -> None:
+        """Record that the gate has allowed the pod's binding, with the NUMA nodes planned for it."""
         self._unbound.put(pod.uid, (pod, self._clock() + BINDING_SECONDS))
         self._plans.put(pod.uid, numa_nodes)
 

@@ -1,4 +1,4 @@
-"""Runs ``explain_pod`` beside the event loop: in one thread at a time, which rests after each admission."""
+"""Runs ``explain_pod`` in one thread at a time, which pauses after each simulated admission."""
 
 from __future__ import annotations
 
@@ -13,18 +13,22 @@ from numaplace.core.model.pod import Pod
 from numaplace.util.threads import in_thread
 
 REST = 4.0
-"""The thread rests this many times as long as it has worked: it shares the interpreter with decisions."""
+"""The thread pauses this many times as long as it has worked, so that decisions get the interpreter."""
 
 DENIAL_SECONDS = 0.25
 
 NodeAtMoment = Callable[[], KnownNode | None]
-"""Builds, in any thread, the node as it was when the function was made; ``None`` before the first List."""
+"""Returns the node as it was when this function was created, or ``None`` before the first List.
+
+It may be called in any thread.
+"""
 
 
 class Explainer:
-    """``capture`` is called on the event loop.
+    """Explains why the kubelet rejects a pod. Call ``capture`` on the event loop to snapshot the node.
 
-    ``prepare`` comes before it, and takes at most so many seconds to read what only that pod needs.
+    Await ``prepare`` first, with the pod and a timeout in seconds. It reads the inputs that only this pod
+    needs.
     """
 
     def __init__(
@@ -35,7 +39,7 @@ class Explainer:
         self._working = asyncio.Lock()
 
     async def explain(self, pod: Pod, moment: NodeAtMoment, *, search_seconds: float) -> Cause:
-        """Return the cause, with the changes that were verified in that time."""
+        """Return the cause, with the remedies that could be verified within ``search_seconds``."""
 
         def work() -> Cause:
             proceed, node = _paced(search_seconds), moment()
@@ -49,7 +53,10 @@ class Explainer:
         return await asyncio.shield(explained)
 
     async def denial(self, pod: Pod, within_seconds: float) -> str:
-        """Return the text for a denied binding; empty if there is none in time. It never queues."""
+        """Return the explanation for a denied binding.
+
+        It is empty if it takes too long, or if another explanation is in progress.
+        """
         seconds = min(within_seconds, DENIAL_SECONDS)
         if seconds > 0 and not self._working.locked():
             with suppress(TimeoutError):
@@ -63,7 +70,7 @@ class Explainer:
 
 
 def _paced(seconds: float) -> Callable[[], bool]:
-    """Return a function that rests, and says whether time is left."""
+    """Return a function that pauses in proportion to the work done, and returns whether time is left."""
     woke = time.monotonic()
     end = woke + seconds
 

@@ -27,10 +27,11 @@ _IN = "numaplace.daemon.features"
 
 @dataclass(frozen=True, eq=False)
 class Row(Generic[_F]):
-    """``path`` is ``module:Class``. The class is called with the ``NodeServices``.
+    """One feature in the table. ``path`` is ``module:Class``; the class is called with the ``NodeServices``.
 
-    ``needs`` are further keyword arguments: features of earlier rows, or ``None`` for those that are off.
-    With ``api_server``, the feature is off without an API server, and gets the argument ``cluster``.
+    ``needs`` maps further keyword arguments to earlier rows. Each argument is that row's feature, or ``None``
+    if it is off. With ``api_server``, the feature is off without an API server, and otherwise gets the
+    argument ``cluster``.
     """
 
     path: str

@@ -14,8 +14,10 @@ share none of these parts run side by side, and an observing daemon locks none o
     disconnects the vendors, unlocks own        -> connects to the vendors
     ends its streams to the kubelet, exits
 
-Each daemon that attaches, or finds a record of attaching, also shares the lock ``watch`` until its exit. So
-the old daemon knows whether the new daemon will watch the plugins (``core.attaching``). 0.6.0 will not.
+Before kubelet 1.37, a plugin that numaplace has attached to must be watched for its exit
+(``core.attaching``). Each daemon that attaches, or finds a record of attaching, therefore holds the shared
+lock ``watch`` until it exits. That tells the old daemon whether the new one will watch the plugins; version
+0.6.0 does not.
 
 Version 0.1 takes no locks, so a daemon also waits while another one listens on a socket of its parts.
 """
@@ -57,7 +59,11 @@ CHECK_SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True)
 class _Parts:
-    """The parts of a node that only one daemon may run. ``prefixes`` are those of resources' sockets."""
+    """The parts of a node that only one daemon may run.
+
+    ``prefixes`` has the socket name prefix of each resource, and ``others`` the lock name prefix of each
+    feature.
+    """
 
     directory: Path
     prefixes: tuple[str, ...]
@@ -118,7 +124,7 @@ class Handover:
         self.problem = ""
 
     def begin(self, config: Config) -> bool:
-        """Return whether this daemon may serve the configuration now; ask again if not."""
+        """Try to take the locks; return whether this daemon may serve the configuration. Retry if not."""
         self._parts = _Parts.of(config)
         if config.relay.attach or record_files(self._parts.directory):
             with suppress(OSError):
@@ -142,7 +148,7 @@ class Handover:
         await _until(lambda: self.begin(config))
 
     async def hold(self, *, registered: Callable[[], bool]) -> None:
-        """After ``begin``, complete the handover and keep the locks until cancelled."""
+        """After ``begin``, complete the handover, and keep the locks until cancelled."""
         try:
             await _until(lambda: self._try_to_own() or registered())
         finally:
@@ -154,7 +160,7 @@ class Handover:
 
     @property
     def has_successor(self) -> bool:
-        """Whether another daemon waits, or has not registered yet."""
+        """Whether another daemon is waiting to take over, or has taken over and not registered yet."""
         try:
             return not self.problem and any_locked(self._parts.files("next"))
         except OSError:
@@ -173,14 +179,14 @@ class Handover:
 
     @property
     def has_watcher(self) -> bool:
-        """Whether any daemon watches the plugins that numaplace has left."""
+        """Whether any daemon holds ``watch``, and so watches the plugins that numaplace has detached from."""
         try:
             return any_locked(self._parts.watch_files())
         except OSError:
             return False
 
     def close(self) -> None:
-        # In this order, a daemon that gets ``serve`` finds no sign of a predecessor.
+        # ``serve`` is released last, so that the next daemon to get it finds none of the other locks held.
         for locks in (self._next, self._own, self._serve):
             locks.close()
 

@@ -1,4 +1,4 @@
-"""The node's state on the event loop: ``now`` is its value, and what happens replaces it."""
+"""Holds the node's current ``NodeState``. That value is immutable, so each event replaces it."""
 
 from __future__ import annotations
 
@@ -20,16 +20,19 @@ from numaplace.util.subscribers import Subscribers
 
 
 class NodeStateHolder:
-    """The methods are the events of ``core.state.node_state``. ``clock`` is monotonic, in seconds."""
+    """Applies the events of ``core.state.node_state`` to ``now``, on the event loop.
+
+    ``clock`` is monotonic, in seconds.
+    """
 
     def __init__(self, topology: NumaTopology, *, clock: Callable[[], float]) -> None:
         self._clock = clock
         self.now = NodeState(topology)
         self._ended = EndedPods()
         self.first_list = asyncio.Event()
-        """Set by the first List, and when it was waited for in vain."""
+        """Set by the first PodResources List, or when a wait for it has timed out."""
         self.on_granted: Subscribers[[]] = Subscribers()
-        """Called while the kubelet waits for Allocate's response, so a subscriber may only take note."""
+        """Called while the kubelet may wait for Allocate's response, so subscribers must return at once."""
         self.on_claims: Subscribers[[]] = Subscribers()
         self.on_bridges: Subscribers[[]] = Subscribers()
 
@@ -43,7 +46,7 @@ class NodeStateHolder:
         self.first_list.set()
 
     def set_devices(self, resource: ResourceName, devices: Collection[Device] | None) -> None:
-        """Replace a resource's devices; ``None`` when the resource is no longer ours."""
+        """Replace a resource's devices. ``None`` means that numaplace no longer serves the resource."""
         self.now = self.now.with_devices(resource, devices)
 
     def served_elsewhere(self, resource: ResourceName, *, elsewhere: bool) -> None:
@@ -74,13 +77,13 @@ class NodeStateHolder:
         requester: Requester | None,
         asked_at_seconds: float,
     ) -> None:
-        """Note our preference: the Allocate that follows it, with the same ids, is for the same pod."""
+        """Record a response to GetPreferredAllocation. A later Allocate of these ids is for the same pod."""
         self.now = self.now.answered(
             resource, ids, requester=requester, asked_at_seconds=asked_at_seconds, now_seconds=self._clock()
         )
 
     def granted(self, resource: ResourceName, ids: Sequence[DeviceId]) -> float:
-        """Note that we answered Allocate with these ids; return since when a sent List shows the pod."""
+        """Record a response to Allocate. Return the time from which a newly sent List shows its pod."""
         now_seconds = self._clock()
         self.now = self.now.granted(resource, ids, now_seconds=now_seconds)
         self.on_granted()
@@ -92,9 +95,9 @@ class NodeStateHolder:
         self.now = self.now.pod_lost()
 
     def written(self, checkpoint: IdsByResource | None, *, since: NodeState | None = None) -> None:
-        """Note a new version of the kubelet's checkpoint; ``None``: it cannot be read.
+        """Record a new version of the kubelet's checkpoint, or ``None`` if it cannot be read.
 
-        ``since`` is the state when it was opened.
+        ``since`` is the node's state at the time when the file was opened.
         """
         self.now = self.now.written(checkpoint, since=since or self.now)
 

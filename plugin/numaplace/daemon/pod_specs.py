@@ -1,7 +1,7 @@
-"""What the node's pods request: from the kubelet's Pods API, else from the API server.
+"""The specs of the node's pods, from the kubelet's Pods API and from the API server.
 
-The Pods API shows a pod while it is being admitted, and needs neither credentials nor a network. A kubelet
-without it is a normal one: it is on by default from 1.37.
+The Pods API shows a pod while it is being admitted, and needs neither credentials nor a network. It is on by
+default only from 1.37, so its absence is not an error.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _QUIET_SECONDS = 600.0
 
 
 class ApiServerPods(Protocol):
-    """What the API server says about the node's pods (``daemon.apiserver.cluster``)."""
+    """The API server's view of the node's pods (``daemon.apiserver.cluster``)."""
 
     @property
     def specs(self) -> Specs: ...
@@ -38,8 +38,9 @@ class ApiServerPods(Protocol):
 
 
 class PodSpecs:
-    """All specs that are known. ``socket`` is that of the Pods API; without it and ``server`` there are none.
+    """Merges the specs from both sources.
 
+    ``socket`` is the socket of the Pods API. If both it and ``server`` are ``None``, no specs are known.
     ``clock`` is monotonic, in seconds.
     """
 
@@ -74,11 +75,11 @@ class PodSpecs:
 
     @property
     def specs(self) -> Specs:
-        """Those of listed pods, and of pods that the API server has announced."""
+        """The specs of the pods that the kubelet lists, and of those that the API server has reported."""
         read = self._reader.pods if self._reader else {}
         announced = self.announced
         if known := announced.pods:
-            # The Pods API is read once for a pod, so only the API server shows what becomes of a resize.
+            # Prefer the API server's spec. The Pods API is read only once for each pod, so it misses resizes.
             read = {key: pod for key, pod in read.items() if key not in known or known[key].uid != pod.uid}
         return Specs({**announced.pods, **read}, announced.initialized) if read else announced
 
@@ -88,7 +89,7 @@ class PodSpecs:
 
     @property
     def watching(self) -> bool:
-        """Whether the API server reports what becomes of pods, short breaks aside."""
+        """Whether the API server's watch of pods is running. Short interruptions are ignored."""
         return self._server is not None and self._server.watching
 
     @property
@@ -97,7 +98,10 @@ class PodSpecs:
         return self.watching or (self._reader is not None and self._served is not False)
 
     def expect(self) -> None:
-        """Begin to read what a pod requests that no List has shown yet, unless the API server tells it."""
+        """Start reading specs early, because a pod is under admission that no List has shown yet.
+
+        This does nothing while the API server's watch provides them.
+        """
         if self._reader is not None and not self.watching:
             self._reader.expect()
 

@@ -14,6 +14,7 @@ from numaplace.daemon.resources.context import ResourceSettings
 
 
 def fixed_parts(config: Config) -> tuple[object, ...]:
+    """Return the settings that a ``Node`` reads only at its start. If they change, a reload replaces it."""
     return (
         config.kubelet,
         config.host,
@@ -28,7 +29,7 @@ def fixed_parts(config: Config) -> tuple[object, ...]:
 
 
 def _allocation_parts(config: Config) -> tuple[object, ...]:
-    """Return what exclusive CPUs are placed by."""
+    """Return the settings that the placement of exclusive CPUs depends on."""
     if config.nri.mode is not NriMode.EXCLUSIVE:
         return ()
     settings = placement_settings(config)
@@ -55,13 +56,13 @@ def relay_rules_of(config: Config) -> RelayRules:
 
 
 def new_resources(config: Config, *, before: Config | None = None) -> Sequence[ResourceConfig]:
-    """Return the resources that are new or have their devices from elsewhere than before, in their order."""
+    """Return the resources that are new or have a changed device source, in the configuration's order."""
     known = {one.name: _source_of(one) for one in before.resources} if before else {}
     return [one for one in config.resources if known.get(one.name) != _source_of(one)]
 
 
 def with_accepted(config: Config, names: Collection[ResourceName]) -> Config:
-    """Return the configuration with the resources that have come by ``relay.accept`` or ``relay.attach``."""
+    """Return the configuration plus the resources that ``relay.accept`` or ``relay.attach`` has added."""
     given = {one.name for one in config.resources}
     more = (ResourceConfig(name=name, relay=RelayConfig()) for name in sorted(names) if name not in given)
     return msgspec.structs.replace(config, resources=(*config.resources, *more))

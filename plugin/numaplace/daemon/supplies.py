@@ -1,4 +1,4 @@
-"""Where each configured resource has its devices from: a vendor's device plugin, or a scan of the host."""
+"""Builds each resource's ``Supply``, the origin of its devices: a vendor plugin, or a scan of the host."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 def supplies_of(
     config: Config, context: ResourceContext, *, relay: Relay | None, before: Config | None = None
 ) -> Mapping[ResourceName, Supply]:
-    """Return supplies of what is new or has its devices from elsewhere than before.
+    """Return supplies for the resources that are new, or whose device source differs from ``before``.
 
-    ``InputError`` if selectors are wrong.
+    Raises ``InputError`` for invalid selectors.
     """
     settings = resource_settings_of(config)
     return {

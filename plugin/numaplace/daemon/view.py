@@ -25,7 +25,8 @@ def node_view(
 ) -> NodeView | None:
     """Return the view, or ``None`` before the first List. Call it on the event loop.
 
-    ``cpu_policy`` is the kubelet's. ``nri`` is the ledger's view while numaplace manages the CPUs.
+    ``cpu_policy`` is the policy of the kubelet's CPU manager. ``nri`` has the CPUs and memory that numaplace
+    has assigned through NRI, or is ``None`` if it does not manage them.
     """
     view = NodeView.of_state(state)
     if view is None:
@@ -40,7 +41,10 @@ def node_view(
 def node_at_moment(
     view: NodeView | None, model: KubeletModel, specs: Specs
 ) -> Callable[[], KnownNode | None]:
-    """Return the work for a thread that makes the input of ``explain_pod``. Call it on the event loop."""
+    """Snapshot the node on the event loop; return a function that builds ``explain_pod``'s input from it.
+
+    That function may run in a thread.
+    """
     pods = dict(specs.pods)
     if view is None:
         return lambda: None

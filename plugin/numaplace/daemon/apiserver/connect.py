@@ -1,4 +1,4 @@
-"""Whether the API server is used: where the configuration allows it, in a cluster, with the node's name."""
+"""Connects to the API server, if that is enabled, and credentials and the node's name are available."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def connect_cluster(
         write = log.warning if config.enabled is ClusterMode.ON else log.info
         write("the API server is not used", reason=str(error))
         return None
-    # Imported where it is used: off, it takes no memory.
+    # Imported here, so that a daemon without an API server does not spend memory on them.
     from numaplace.adapters.apiserver.client import ApiClient
     from numaplace.adapters.apiserver.peers import Peers
     from numaplace.daemon.apiserver.cluster import Cluster
@@ -64,12 +64,13 @@ def connect_cluster(
 
 @asynccontextmanager
 async def _importing(registered: Callable[[], bool]) -> AsyncIterator[None]:
-    """Let registration go first: a thread that imports competes with the event loop for the interpreter."""
+    """Delay the import until the resources have registered: its thread would slow down the event loop."""
     clock = asyncio.get_running_loop().time
     deadline = clock() + REGISTRATION_SECONDS
     while not registered() and clock() < deadline:  # noqa: ASYNC110 - once in the life of a process
         await asyncio.sleep(0.01)
-    # As in ``cli.servers.run``: each garbage collection that searches the modules would hold up a decision.
+    # As in ``cli.servers.run``, keep the imported modules out of garbage collections, which would otherwise
+    # delay decisions.
     with importing():
         yield
 

@@ -1,7 +1,8 @@
-"""``/metrics``, ``/healthz``, ``/readyz``, pages of JSON and ``POST /turn``, on the event loop.
+"""Serves ``/metrics``, ``/healthz``, ``/readyz``, the JSON endpoints and ``POST /turn``, on the event loop.
 
-Whoever reaches the port may call. So there are limits for the connections (``listener``), for the size and
-time of a request, and for the share of time in which pages are rendered (``rendering``).
+Any client that reaches the port can send requests. So there are limits on the number of connections
+(``listener``), on the size and duration of a request, and on the share of time spent rendering responses
+(``rendering``).
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from numaplace.util.threads import in_thread
 
 MAX_HEAD_BYTES: Final = 8 * 1024
 EXCHANGE_SECONDS: Final = 10.0
-"""For a request and its response together."""
+"""The timeout for a request and its response together."""
 
 _LOCAL = (IPv4Address("127.0.0.1"), IPv6Address("::1"))
 _READ_BYTES = 4096
@@ -44,23 +45,26 @@ class Post(Protocol):
         """Return whether a client that is not on this machine may call. Its ``token`` may be empty."""
 
     def begin(self, body: bytes, *, waited_seconds: float) -> Awaitable[object]:
-        """Return the response to come, which is cancelled if the client leaves. Raises ``InputError``.
+        """Start handling a request, and return its pending response. Raises ``InputError``.
 
-        The client's connection was accepted ``waited_seconds`` ago.
+        The response is cancelled if the client disconnects. The connection was accepted ``waited_seconds``
+        ago.
         """
 
 
 @dataclass(frozen=True, slots=True)
 class Pages:
-    """What is served.
+    """The callbacks behind the server's endpoints.
 
-    ``refresh`` (before each rendering of ``metrics``) and ``ready`` run on the event loop, whose state they
-    read; ``metrics`` runs in a thread. ``ready`` returns whether the daemon is ready, and what is missing.
-    ``documents`` are pages by path, for clients on this machine or in this pod, for they may name pods and
-    devices: each takes what it needs on the event loop, and returns what makes JSON values of it in a
-    thread. ``for_peers`` are those that clients elsewhere may have as well, if ``is_peer`` says so of their
-    address. A document's entry in ``preparations`` is awaited before it. ``failed`` gets the exceptions of
-    all these, on the event loop.
+    - ``metrics`` renders ``/metrics`` in a thread. Before that, ``refresh`` updates the gauges on the event
+      loop.
+    - ``ready`` runs on the event loop, and returns whether the daemon is ready, with an explanation.
+    - ``documents`` are the JSON endpoints by path. Each reads its state on the event loop, and returns a
+      function that builds the response in a thread. They can name pods and devices, so only clients on this
+      machine or in this pod may read them.
+    - ``for_peers`` are the documents that remote clients may also read, if ``is_peer`` accepts their address.
+    - ``preparations`` has, by path, a function that is awaited before that document reads its state.
+    - ``failed`` is called on the event loop with any exception of these callbacks.
     """
 
     refresh: Callable[[], None]
@@ -84,7 +88,7 @@ _TOO_LARGE = _Page(413, f"the limit is {MAX_REQUEST_BYTES} bytes\n".encode())
 
 
 class HttpServer:
-    """Serves on a listening socket, which it owns, until ``close``; made on the event loop."""
+    """Serves on a listening socket, which it owns, until ``close``. Create it on the event loop."""
 
     def __init__(
         self, listening: socket.socket, pages: Pages, *, exchange_seconds: float = EXCHANGE_SECONDS
@@ -105,13 +109,13 @@ class HttpServer:
         return self._listener.duplicate()
 
     async def close(self) -> None:
-        """Answer no more; again, it does nothing."""
+        """Stop serving. Idempotent."""
         await self._listener.close()
         self._site.close()
 
 
 class _Site:
-    """Routes requests to pages."""
+    """Routes requests to endpoints."""
 
     def __init__(self, pages: Pages, exchange_seconds: float, listener: Listener, *, own: str) -> None:
         self._pages = pages
@@ -128,7 +132,7 @@ class _Site:
             page.close()
 
     async def serve(self, client: socket.socket, address: str) -> None:
-        """Answer one request. A client that goes away, or is too slow, is not logged."""
+        """Respond to one request. A client that disconnects or is too slow is not logged."""
         accepted_at = asyncio.get_running_loop().time()
         with suppress(OSError):
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -182,7 +186,7 @@ class _Site:
         async def respond() -> _Page:
             return _Page(200, encode(await responding), "application/json")
 
-        # A client sends nothing after its request, so the socket is readable once the client has left.
+        # A client sends nothing after its request, so the socket becomes readable only when it disconnects.
         response = asyncio.ensure_future(self._safely(respond)())
         loop.add_reader(client, response.cancel)
         try:
@@ -223,7 +227,7 @@ class _Site:
         async def page() -> _Page:
             try:
                 return await make()
-            except Exception as exc:  # noqa: BLE001 - answered with an error, and logged
+            except Exception as exc:  # noqa: BLE001 - logged, and the client gets an error
                 self._pages.failed(exc)
                 return _Page(500, b"failed; the log says why\n")
 
@@ -272,7 +276,7 @@ async def _body(client: socket.socket, http: h11.Connection) -> bytes | None:
 
 
 async def _discard_body(client: socket.socket) -> None:
-    """Read on for a moment: closing a socket with unread data resets it, and the response may be lost."""
+    """Drain the request briefly. Closing a socket with unread data resets it, and can lose the response."""
     loop = asyncio.get_running_loop()
     async with asyncio.timeout(_LINGER_SECONDS):
         while await loop.sock_recv(client, _SMALL_BODY_BYTES):  # noqa: ASYNC110 - lets other tasks run
@@ -288,15 +292,15 @@ async def _answer(client: socket.socket, http: h11.Connection, page: _Page) -> N
     ]
     head = http.send(h11.Response(status_code=page.status, headers=headers))
     await loop.sock_sendall(client, head or b"")
-    # By itself, since many clients may be sent the same large page: no copy for each.
+    # The body is sent separately from the head, so that a large shared body is not copied for each client.
     await loop.sock_sendall(client, page.body)
     client.shutdown(socket.SHUT_WR)
 
 
 async def may_read(pages: Pages, path: str, *, client: str, own: str) -> bool:
-    """Return whether a client may have one of the ``documents``; ``own`` is the listening address.
+    """Return whether a client may read one of the ``documents``. ``own`` is the listening address.
 
-    ``PeerError`` if that is unknown.
+    Raises ``PeerError`` if the client cannot be identified now.
     """
     if from_here(client, own):
         return True
@@ -306,9 +310,11 @@ async def may_read(pages: Pages, path: str, *, client: str, own: str) -> bool:
 
 
 def from_here(client: str, own: str) -> bool:
-    """Return whether a client is local. ``own`` is the listening address, which counts unless it is "any".
+    """Return whether a client is local: at 127.0.0.1, at ::1, or at the listening address ``own``.
 
-    Sidecars forward remote clients from other loopback addresses (Istio: 127.0.0.6), or from the pod's own.
+    A wildcard listening address matches no client. Other addresses of this host do not count, because
+    sidecars forward remote clients from other loopback addresses (Istio: 127.0.0.6), or from the pod's
+    address.
     """
     return _address(client) in (*_LOCAL, _address(own))
 

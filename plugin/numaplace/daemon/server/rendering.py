@@ -1,4 +1,4 @@
-"""A page that costs time, rendered once for all who wait for it."""
+"""Renders an expensive response once for all waiting clients, and limits the time spent on it."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from collections.abc import Awaitable, Callable
 from typing import Final, Generic, TypeVar
 
 REST: Final = 9.0
-"""A pause of so many times its duration follows a rendering: a page takes at most a tenth of the time."""
+"""Each rendering is followed by a pause of this many times its duration.
+
+An endpoint thus takes at most a tenth of the time, unless the pause reaches its limit below.
+"""
 
 LONGEST_REST_SECONDS: Final = 1.0
 
@@ -15,7 +18,10 @@ _T = TypeVar("_T")
 
 
 class Rendering(Generic[_T]):
-    """``render`` must not raise. Whoever asks gets a page that was begun after that."""
+    """Shares the results of ``render``, which must not raise.
+
+    Each caller of ``next`` gets a result whose rendering began after its call, so no result is stale.
+    """
 
     def __init__(self, render: Callable[[], Awaitable[_T]]) -> None:
         self._render = render
@@ -26,7 +32,7 @@ class Rendering(Generic[_T]):
     async def next(self) -> _T:
         if self._coming is None:
             self._coming = asyncio.create_task(self._run(self._last), name="page")
-        # A client that goes away must not end it for the others.
+        # A client that disconnects must not cancel the rendering for the others.
         return await asyncio.shield(self._coming)
 
     def close(self) -> None:

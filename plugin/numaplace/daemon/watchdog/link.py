@@ -24,7 +24,7 @@ from numaplace.daemon.watchdog import program
 from numaplace.util.logs import EventLog
 
 LIMIT_SECONDS = 8.0
-"""A hundred times the event loop's longest iteration in the benchmarks."""
+"""How long the event loop may stall. That is a hundred times its longest iteration in the benchmarks."""
 
 RECORD = "watchdog-kill"
 """The name of the empty file that the watchdog touches when it kills a daemon."""
@@ -94,7 +94,7 @@ def _continue_as_child(inherited: Sequence[int], *, limit_seconds: float) -> Non
         for descriptor in inherited:
             os.set_inheritable(descriptor, True)  # noqa: FBT003 - it takes no keywords
         os.execv(sys.executable, _command(pid, inherited, limit_seconds=limit_seconds))  # noqa: S606
-    # As for PID 1, a reload that is requested before the daemon handles signals is harmless.
+    # Ignore SIGHUP until the daemon installs its handler, as the kernel would for PID 1.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
 
 

@@ -1,10 +1,11 @@
 """The watchdog: ``python program.py PID BEATS STACKS LIMIT_SECONDS``.
 
 ``BEATS`` is the descriptor of a socket on which the daemon's event loop sends heartbeats. Each holds the path
-of the *record*, an empty file whose modification time tells the next daemon of a kill. ``STACKS`` is the
-descriptor of a pipe to which the daemon writes its threads' stacks on ``STACKS_SIGNAL``.
+of the *record*, an empty file whose modification time tells the next daemon when the last kill happened.
+``STACKS`` is the descriptor of a pipe to which the daemon writes its threads' stacks on ``STACKS_SIGNAL``.
 
-After a kill or a crash of an attached daemon, the watchdog runs ``recover``.
+If the daemon was attached to a vendor's device plugin when it was killed or crashed, the watchdog runs
+``recover``.
 
 This file runs in an interpreter of its own on every node. To stay small, it imports nothing of numaplace, and
 little of the standard library: ``json`` and ``threading`` alone would add 0.5 MiB.
@@ -23,7 +24,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 BEATS_PER_LIMIT = 8
-"""How many heartbeats are due within the limit. The watchdog probes a silent daemon as often."""
+"""The number of heartbeats within the limit. A silent daemon is probed at the same interval."""
 
 DAEMON_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 """The signals that the daemon handles. The watchdog starts with them blocked."""
@@ -32,10 +33,13 @@ STACKS_SIGNAL = signal.SIGRTMIN
 KILLED = "the event loop has stopped; the watchdog kills the daemon"
 
 ATTACH_RECORDS = b"attached"
-"""A copy of the kubelet adapter's constant. That directory is beside the record of a kill."""
+"""The directory of the records of attached plugins, which is beside the record of a kill.
+
+This is a copy of the kubelet adapter's constant.
+"""
 
 _REPORT_SECONDS = 3.0
-"""The longest delay of a kill by its log line and its record."""
+"""How long writing the log line and the record may delay a kill."""
 _STACKS_SECONDS = 1.0
 """The stacks have no end marker: they count as complete after a pause of this length."""
 _STACKS_BYTES = 10_000
@@ -49,7 +53,7 @@ _STATE, _MAJOR_FAULTS, _USER_TICKS, _SYSTEM_TICKS = 0, 9, 11, 12
 
 
 class Activity:
-    """What the kernel shows of a process now. A process that cannot be read counts as sleeping."""
+    """A process's CPU use and state, read from procfs. A process that cannot be read counts as sleeping."""
 
     def __init__(self, directory: str) -> None:
         self.cpu_seconds, self.major_faults = 0.0, 0
@@ -86,7 +90,7 @@ def stalled_seconds(before: Activity, after: Activity, *, interval_seconds: floa
 class _ContinueTimer:
     """A kernel timer that sends SIGCONT to the watchdog unless it is postponed.
 
-    Whatever stops the daemon may stop its whole process group or container, the watchdog included.
+    A stop signal for the daemon may reach its whole process group or container, including the watchdog.
     """
 
     def __init__(self) -> None:
@@ -188,7 +192,7 @@ def _log(pid: int, stacks: int) -> None:
 
 
 def _read_stacks(pid: int, stacks: int) -> str:
-    """Return the end of the stacks: the event loop's thread is the last."""
+    """Return the end of the stack dump, because the event loop's thread comes last."""
     _send(pid, STACKS_SIGNAL)
     text = b""
     while _is_readable(stacks, timeout_seconds=_STACKS_SECONDS) and (more := os.read(stacks, _STACKS_BYTES)):
@@ -197,7 +201,7 @@ def _read_stacks(pid: int, stacks: int) -> str:
 
 
 def _send(pid: int, number: int) -> None:
-    """Signal the daemon. If it was our parent and has exited, its id may belong to another process."""
+    """Signal the daemon, unless it was this process's parent and has exited: its id may have been reused."""
     if os.getpid() == 1 or os.getppid() == pid:
         with suppress(ProcessLookupError):
             os.kill(pid, number)
