@@ -1,9 +1,10 @@
 """The fixed inputs of CPU and memory allocation: hardware, reservations and settings.
 
-The managers are the kubelet's, reimplemented (``core.managers.cpu``, ``core.managers.memory``), with the
-kubelet's own option names. Two things differ, so that no container is ever left without CPUs: reserved CPUs
-may be none, and ``shared_min`` CPUs of each NUMA node stay in the shared pool. Unlike the kubelet, they also
-respect ``HostLimits``.
+The managers are ports of the kubelet's (``core.managers.cpu``, ``core.managers.memory``), with the same
+option names. They differ in three ways. Reserving CPUs is optional. ``shared_min`` CPUs of each NUMA node
+stay in the shared pool, so that no container is left without CPUs. And they respect ``HostLimits``.
+
+Names that end in ``_bits`` are sets of CPUs, as bit masks.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from numaplace.util.errors import InputError
 NO_MEMORY = MachineMemory({})
 
 MOST_NUMA_NODES = 10
-"""All sets of NUMA nodes are compared while the runtime waits: with each node the work doubles."""
+"""All sets of NUMA nodes are compared while the runtime waits, so each further node doubles the work."""
 
 MEMORY_KEPT = 0.05
 """The share of each NUMA node's memory that is not given to containers: the kernel needs some."""
@@ -61,7 +62,7 @@ NO_LIMITS = HostLimits()
 
 @dataclass(frozen=True, slots=True)
 class Allocator:
-    """Make it with ``allocator_for``.
+    """A node's CPU and memory policies, with the CPUs that they may use. Create it with ``allocator_for``.
 
     ``usable_bits`` are the CPUs that pods can run on. ``shared_bits`` is the shared pool while no container
     has exclusive CPUs. ``kept_bits`` are CPUs of that pool that are never assigned. ``all_mems`` is the
@@ -89,7 +90,7 @@ class Allocator:
 
     @property
     def always_shared_bits(self) -> int:
-        """The CPUs that are in the shared pool whatever containers have; never none."""
+        """The CPUs that stay in the shared pool whatever is assigned. This is never empty."""
         return self.shared_bits & ~self.assignable_bits
 
     def mems(self, nodes: Collection[int]) -> str:
@@ -106,11 +107,13 @@ def allocator_for(
     limits: HostLimits = NO_LIMITS,
     reserved_millicores: int = 0,
 ) -> Allocator:
-    """Return the allocator of a node. Without ``memory`` no container is bound to NUMA nodes' memory.
+    """Return the allocator of a node. Without ``memory``, no container's memory is bound to NUMA nodes.
 
-    ``reserved_millicores`` is the kubelet's reservation; it counts if the settings name no reserved CPUs.
-    Only the memory of NUMA nodes with CPUs is assigned. Raises ``InputError`` (``OptionError`` for CPU
-    options) with what is allowed: too many NUMA nodes, unknown options, reserved CPUs that the machine lacks.
+    ``reserved_millicores`` is the kubelet's reservation, which applies if the settings name no reserved CPUs.
+    Only the memory of NUMA nodes with CPUs is assigned.
+
+    Raises ``InputError`` for too many NUMA nodes, or for reserved CPUs that the machine lacks, and
+    ``OptionError`` for invalid CPU options.
     """
     if settings.policy not in PLACEMENT_POLICIES:
         allowed = ", ".join(PLACEMENT_POLICIES)
@@ -140,7 +143,7 @@ def allocator_for(
 
 
 def _within_limit(topology: NumaTopology, with_cpus: Collection[int], allowed: int) -> NumaTopology:
-    """Return the topology; without its NUMA nodes that have no CPUs, if there are too many nodes."""
+    """Return the topology. If it has too many NUMA nodes, omit those without CPUs."""
     limit = min(allowed, MOST_NUMA_NODES)
     if len(topology.nodes) <= limit:
         return topology
@@ -188,10 +191,10 @@ class _IsolatedFirst(StaticCpuPolicy):
 
 
 def _kept(policy: StaticCpuPolicy, pool: int, shared_min: int | None) -> int:
-    """Return the CPUs to keep in the shared pool beside the reserved ones that are in it.
+    """Return the CPUs to keep in the shared pool, in addition to the reserved ones in it.
 
-    Siblings of reserved CPUs first, then the lowest. With ``full-pcpus-only`` whole cores: a core of which
-    one CPU is kept could not be given away anyhow.
+    Siblings of reserved CPUs are kept first, then the lowest CPUs. With ``full-pcpus-only``, whole cores are
+    kept, because the remainder of a core could not be assigned anyway.
     """
     has_reserved = bool(pool & policy.reserved_bits)
     if shared_min is None:

@@ -1,4 +1,4 @@
-"""What a container's annotation says of its holdings, so that a restarted daemon needs no state on disk."""
+"""Stores a container's exclusive CPUs and memory in its annotation, so a restart needs no state on disk."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def to_annotation(holding: Holding, why: str = "") -> str:
 
 
 def from_annotation(text: str) -> Holding | None:
-    """Return the holding of a created container; ``None`` for what ``to_annotation`` did not write."""
+    """Parse the annotation of a created container. Return ``None`` if ``to_annotation`` did not write it."""
     try:
         document = json.loads(text)
         cpus = _parse_cpus(document["cpus"])

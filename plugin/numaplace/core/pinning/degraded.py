@@ -18,15 +18,15 @@ class Degraded(StrEnum):
     SHARED = "shared"
     """It is entitled to exclusive CPUs, and runs in the shared pool."""
     LATE = "late"
-    """It started on other CPUs than it has now."""
+    """It has been moved to other CPUs since it started."""
     NOT_APPLIED = "not-applied"
     """The runtime or the kernel has not applied its cpuset."""
     MISALIGNED = "misaligned"
     """Its exclusive CPUs are not on the NUMA nodes of its devices."""
     NOT_RESIZED = "not-resized"
-    """Its number of exclusive CPUs is not that of its last resize."""
+    """Its number of exclusive CPUs differs from the request of its last resize."""
     OVERLAP = "overlap"
-    """Its exclusive CPUs are reserved by the present settings, or in a foreign cpuset."""
+    """Its exclusive CPUs are reserved by the current settings, or in a cpuset that another component set."""
     MEMORY = "memory"
     """Its memory is not bound to NUMA nodes despite ``nri.memory``."""
 
@@ -34,7 +34,7 @@ class Degraded(StrEnum):
 def placement_faults(
     allocator: Allocator, ledger: Ledger, holding: Holding, *, device_mask: int
 ) -> Iterator[tuple[Degraded, str]]:
-    """Yield what is wrong with the position of a container's exclusive CPUs, with a clause that says so."""
+    """Yield each fault in the position of a container's exclusive CPUs, with a description for the Event."""
     bits, topology = holding.cpu_bits, allocator.cpu.topology
     if not bits:
         return

@@ -1,4 +1,4 @@
-"""The devices of a node as a plan needs them, and which of them it takes."""
+"""The device manager that a pod's plan uses, and the description of the node's devices that it needs."""
 
 from __future__ import annotations
 
@@ -24,15 +24,18 @@ from numaplace.core.placement.pick import pick_devices
 from numaplace.core.topology_manager.hint import Hint
 
 HOLDER = PodUid("numaplace.others")
-"""Stands for all other pods that have devices."""
+"""A placeholder UID that holds the devices of all other pods."""
 
 
 @dataclass(frozen=True, slots=True)
 class ResourceDevices:
-    """All published devices of a resource, healthy or not. ``in_use`` are those that any container has.
+    """All published devices of a resource, healthy or not.
 
-    ``freed_at`` holds seconds, as for ``pick_devices``. ``index`` saves the work of making one. ``fixed``:
-    another plugin or DRA has chosen the pod's devices. They give hints, whatever the pod's spec requests.
+    - ``in_use`` are the devices that any container holds.
+    - ``freed_at`` has the time at which each device was last released, in seconds, for ``pick_devices``.
+    - ``index`` is an existing index of ``devices``, which saves building one.
+    - ``fixed`` is true if another plugin or DRA has already chosen the pod's devices. They then give topology
+      hints, whatever the pod's spec requests.
     """
 
     devices: Mapping[DeviceId, Device]
@@ -51,16 +54,18 @@ Devices = Mapping[ResourceName, ResourceDevices]
 HeldDevices = Mapping[str, IdsByResource]
 """The devices that a pod holds, by container name.
 
-Devices under any name that is not planned, such as ``UNATTRIBUTED``, count as left by an init container.
+If a name is not among the planned containers, as ``UNATTRIBUTED`` never is, its devices count as those of a
+finished init container, which later containers may reuse.
 """
 
 UNATTRIBUTED = ""
 
 
 class PlannedDevices(DeviceProvider):
-    """The device manager of a plan: it answers its own GetPreferredAllocation.
+    """The kubelet's device manager for one plan. It picks devices itself instead of calling a plugin.
 
-    Only resources that the pod requests are loaded.
+    Only the resources that the pod requests are loaded. A container's *leading* devices are those that its
+    CPUs follow: its GPUs, or all its devices if it has no GPU.
     """
 
     def __init__(
@@ -96,19 +101,20 @@ class PlannedDevices(DeviceProvider):
                     self.manager.adopt(pod.uid, name, resource=resource, nodes=_nodes(known, ids))
             if others := known.in_use - own:
                 self.manager.adopt(HOLDER, "", resource=resource, nodes=dict.fromkeys(others, ()))
-        # An init container without requests makes no calls, and leaves its devices to the next containers.
+        # Allocate an init container without requests. That makes no call, and marks the unattributed devices
+        # as reusable by the next containers.
         leftover = ContainerRequest(pod.uid, UNATTRIBUTED, (), ContainerKind.INIT)
         next(self.manager.allocate(leftover, active=self.active), None)
 
     @cached_property
     def contested(self) -> int:
-        """The mask of the NUMA nodes that have devices of the pod's leading resources."""
+        """The mask of the NUMA nodes with devices of the pod's leading resources, which others may need."""
         known = {**self._requested, **self._fixed}
         names = leading_resources(known, {name: one.kind for name, one in known.items()})
         return mask_of({node for name in names for one in known[name].devices.values() for node in one.nodes})
 
     def leaders(self, container: Container) -> Counter[int]:
-        """Count by NUMA node the leading devices that the container holds; of several nodes, the first."""
+        """Count the container's leading devices by NUMA node. A device on several counts for the first."""
         known = {**self._requested, **self._fixed}
         counts = {
             name: Counter(nodes[0] for nodes in _nodes(known[name], ids).values() if nodes)
@@ -148,10 +154,10 @@ class PlannedDevices(DeviceProvider):
         super().allocate(pod, container, affinity)
 
     def _choose(self, call: PreferredCall, _pod: Pod, _container: Container) -> tuple[DeviceId, ...]:
-        """Return devices of the mask's NUMA nodes first.
+        """Choose devices, preferring the NUMA nodes of the container's affinity.
 
-        Of several nodes the one with the fewest free devices is emptied first, so that what is left lies
-        where most is.
+        Among those, the NUMA node with the fewest free devices is used up first, so that the remaining
+        devices stay together.
         """
         known = self._requested[call.resource]
         index, free = known.indexed(), frozenset(call.available).difference(call.must_include)

@@ -1,9 +1,10 @@
-"""Mode ``follow``: a container with devices runs on the CPUs of their NUMA nodes, and shares them.
+"""Mode ``follow``: a container with devices runs on the shared CPUs of its devices' NUMA nodes.
 
-Where somebody else has given it CPUs, only its memory follows.
+If another component has already set its CPUs, only its memory is bound to their NUMA nodes.
 
-Left alone, the kernel may run a container anywhere. So that none has less than before, the containers that
-are pinned to a NUMA node request no more CPUs together than it has: the next one is left alone.
+An unpinned container can use every CPU, and pinning must not give it less than it requests. So the CPU
+requests of the containers that are pinned to a NUMA node may not exceed its CPUs. A container that would
+exceed them is *left alone*: it is not pinned.
 """
 
 from __future__ import annotations
@@ -24,27 +25,28 @@ class LeftAlone(StrEnum):
     """Why a container with devices is not pinned."""
 
     NO_TOPOLOGY = "no-topology"
-    """Its devices have no NUMA node, or one without CPUs that it may use."""
+    """Its devices have no NUMA node, or their NUMA nodes have no usable CPUs."""
     ALL_NODES = "all-nodes"
     """Its devices are on all NUMA nodes."""
     NO_ROOM = "no-room"
-    """The containers on these NUMA nodes would request more CPUs than there are."""
+    """The containers on its devices' NUMA nodes would request more CPUs than those have."""
     OTHERS = "others"
-    """Somebody else has set its CPUs: the kubelet's CPU manager, or another plugin of the runtime."""
+    """Another component has set its CPUs: the kubelet's CPU manager, or another NRI plugin."""
     REFUSED = "refused"
-    """It was pinned twice, and did not start."""
+    """It has failed to start twice while it was pinned."""
     UNKNOWN = "unknown"
-    """The kubelet did not say in time which devices it has."""
+    """The kubelet did not report its devices in time."""
     CLAIMS = "claims"
     """Its pod has ResourceClaims whose devices cannot be located."""
 
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """What containers may use, by NUMA node. Without ``memory_bytes`` their memory is not pinned.
+    """The CPUs and memory that containers may use, by NUMA node.
 
-    Containers that share CPUs stay off the ``isolated`` ones. Pinned memory includes ``gpu_memory_nodes``.
-    ``memory_bytes`` is ordinary memory, without the ``hugepages``, which are bytes by resource name.
+    ``memory_bytes`` is ordinary memory; if it is empty, no memory is pinned. ``hugepages`` has bytes by
+    resource name. Containers with shared CPUs do not run on the ``isolated`` ones. ``gpu_memory_nodes`` are
+    added to every ``cpuset.mems``.
     """
 
     cpus: Mapping[int, frozenset[int]]
@@ -69,7 +71,7 @@ class Host:
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """A container's CPU request in thousandths, its memory limit (0 for none), and its hugepages in bytes."""
+    """A container's CPU request in millicores, its memory limit (0 for none), and its hugepages in bytes."""
 
     milli_cpus: int = 0
     memory_bytes: int = 0
@@ -78,9 +80,10 @@ class Need:
 
 @dataclass(frozen=True, slots=True)
 class Pinned:
-    """A container that runs on CPUs of the mask's NUMA nodes; ``in_memory``: its memory is there, too.
+    """A container that runs on ``cpus``, which belong to the NUMA nodes in ``mask``.
 
-    ``given``: somebody else has chosen the CPUs.
+    ``in_memory`` is true if its memory is also bound to those NUMA nodes. ``given`` is true if another
+    component has chosen the CPUs.
     """
 
     mask: int
@@ -97,13 +100,17 @@ class Pinned:
 
 
 def nodes_beside(masks: Iterable[int]) -> int:
-    """Return the NUMA nodes that all devices have in common, or else all of theirs; 0 if none has any."""
+    """Return the NUMA nodes that all devices have in common, or else their union; 0 if none has any."""
     known = [mask for mask in masks if mask]
     return reduce(and_, known) or union_of(known) if known else 0
 
 
 def follow(host: Host, masks: Iterable[int], need: Need, others: Collection[Pinned]) -> Pinned | LeftAlone:
-    """Return where a container runs whose devices have these NUMA nodes; ``others`` are pinned already."""
+    """Return the pinning of a container, or the reason to leave it alone.
+
+    ``masks`` has the NUMA nodes of each of its devices. ``others`` are the containers that are already
+    pinned.
+    """
     mask = nodes_beside(masks)
     cpus = host.cpus_of(mask) - host.isolated
     if not cpus:
@@ -126,10 +133,11 @@ def follow(host: Host, masks: Iterable[int], need: Need, others: Collection[Pinn
 def follow_cpus(
     host: Host, cpus: frozenset[int], need: Need, others: Collection[Pinned]
 ) -> Pinned | LeftAlone:
-    """Return where a container's memory comes from whose CPUs somebody else has set.
+    """Bind a container's memory to the NUMA nodes of the CPUs that another component has set.
 
-    A CPU manager gives it as many as it requests. With more it shares them, and they change with what others
-    get: its memory is left alone, too.
+    This is done only for exclusive CPUs, which a CPU manager assigns in exactly the requested number. A
+    larger cpuset is a shared pool, which changes as other containers come and go, so the memory is then left
+    alone.
     """
     mask = host.mask_of(cpus)
     is_alone = need.milli_cpus == 1000 * len(cpus)
@@ -140,7 +148,10 @@ def follow_cpus(
 
 
 def has_memory(host: Host, mask: int, *, need: Need, others: Collection[Pinned]) -> bool:
-    """Return whether the limits of all whose memory is pinned there fit; without a limit, none does."""
+    """Return whether the container's memory limit fits the mask's NUMA nodes, beside those of ``others``.
+
+    A container without a limit never fits.
+    """
     if not need.memory_bytes or not all(host.memory_bytes.get(node) for node in nodes_of(mask)):
         return False
     if not _has_hugepages(host, mask, need=need, others=others):
@@ -150,10 +161,11 @@ def has_memory(host: Host, mask: int, *, need: Need, others: Collection[Pinned])
 
 
 def _has_hugepages(host: Host, mask: int, *, need: Need, others: Collection[Pinned]) -> bool:
-    """Return whether the pages of each size are there, wherever the other containers have taken theirs.
+    """Return whether the mask's NUMA nodes have enough hugepages of each size, even in the worst case.
 
-    Applications take their hugepages at the start, and the kernel cannot reclaim them. So unbound containers
-    count too: of 16 + 16 pages, one with 24 empties its own NUMA node, and takes 8 of the other.
+    Applications take their hugepages when they start, and the kernel cannot reclaim them. So containers with
+    unbound memory count too. For example, on two NUMA nodes with 16 pages each, an unbound container with 24
+    pages empties one NUMA node, and takes 8 pages of the other.
     """
     rivals = [one.need for one in others if not one.in_memory or one.mask & mask]
     for name, wanted in need.hugepages.items():
@@ -164,9 +176,10 @@ def _has_hugepages(host: Host, mask: int, *, need: Need, others: Collection[Pinn
 
 
 def largest_load(mask: int, loads: Iterable[tuple[int, int, int]]) -> float:
-    """Return the largest share that is taken of one of the mask's NUMA nodes.
+    """Return the used fraction of the fullest NUMA node in ``mask``.
 
-    ``loads`` are (mask, amount, capacity of that mask): each spreads evenly over its own NUMA nodes.
+    Each of the ``loads`` is a mask, an amount, and the capacity of that mask. The amount spreads evenly over
+    the mask's NUMA nodes.
     """
     taken = dict.fromkeys(nodes_of(mask), 0.0)
     for of, amount, capacity in loads:

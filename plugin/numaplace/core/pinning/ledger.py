@@ -1,7 +1,8 @@
-"""Who has which exclusive CPUs and which NUMA nodes' memory. A value: every change returns the next ledger.
+"""The *ledger*: the exclusive CPUs and the memory of each container. Every change returns a new ledger.
 
-Only what containers have is kept; the managers' states follow from it. So nothing can be lost or counted
-twice, and a ledger that is rebuilt from the running containers is the same one (``restore``).
+It stores only each container's *holding*, and the states of the CPU and memory managers are derived from
+those. So nothing can be lost or counted twice, and ``restore`` can rebuild the same ledger from the running
+containers.
 """
 
 from __future__ import annotations
@@ -23,11 +24,13 @@ from numaplace.core.pinning.allocator import Allocator
 
 @dataclass(frozen=True, slots=True)
 class Holding:
-    """What one container has. Without exclusive CPUs (as bits) it runs in the shared pool.
+    """The exclusive CPUs and the memory of one container.
 
-    ``memory`` is empty where the container's memory may come from any NUMA node. ``created``: the runtime has
-    created the container; before that it is planned. ``foreign``: somebody else has set its CPUs, which are
-    neither changed nor given to others.
+    - ``cpu_bits`` is a bit mask of CPUs. If it is 0, the container runs in the shared pool.
+    - ``memory`` is empty if the container's memory may come from any NUMA node.
+    - ``created`` is true once the runtime has created the container. Until then, the holding is only planned.
+    - ``foreign`` is true if another component has set the CPUs. numaplace neither changes them, nor assigns
+      them to another container.
     """
 
     cpu_bits: int = 0
@@ -41,7 +44,7 @@ class Holding:
 
     @property
     def memory_nodes(self) -> tuple[int, ...]:
-        """The NUMA nodes for ``cpuset.mems``; empty: any."""
+        """The NUMA nodes for ``cpuset.mems``; empty if the memory is not bound."""
         return tuple(sorted({node for block in self.memory for node in block.nodes}))
 
 
@@ -56,7 +59,7 @@ class Ledger:
     planned_at: Mapping[PodUid, float] = field(default_factory=dict)
 
     def of(self, pod: PodUid, container: str) -> Holding | None:
-        """Return what the container has; ``None`` if it was never planned."""
+        """Return the container's holding, or ``None`` if it has none."""
         return self.holdings.get((pod, container))
 
     def of_pod(self, pod: PodUid) -> dict[str, Holding]:
@@ -77,7 +80,7 @@ class Ledger:
         return Ledger(others | mine, planned)
 
     def created(self, pod: PodUid, container: str) -> Ledger:
-        """Note that the runtime creates the container now: the plan for it is carried out."""
+        """Mark the container as created by the runtime, so that its pod is no longer only planned."""
         holding = self.of(pod, container)
         if holding is None or (holding.created and pod not in self.planned_at):
             return self
@@ -108,10 +111,10 @@ EMPTY = Ledger()
 
 
 def shared_bits(allocator: Allocator, ledger: Ledger) -> int:
-    """Return the CPUs of the shared pool: all that no container of ours has exclusively; never none.
+    """Return the CPUs of the shared pool: those that numaplace has not assigned exclusively. Never empty.
 
-    CPUs that somebody else has given to a container are in it: they were open to everyone before. So are
-    those that are only planned: their pod may never come.
+    CPUs that another component has assigned stay in the pool, because all containers could use them before.
+    So do CPUs that are only planned, because their pod may never start.
     """
     return allocator.shared_bits & ~exclusive_bits(ledger) or allocator.shared_bits
 
@@ -125,13 +128,17 @@ def exclusive_bits(ledger: Ledger) -> int:
 
 
 def cpu_state(allocator: Allocator, ledger: Ledger) -> CpuState:
-    """Return the CPU manager's state. CPUs that stay in the shared pool are not in it: none can be taken."""
+    """Return the CPU manager's state. It omits the CPUs that must stay shared, so they are not assigned."""
     assigned = {key: one.cpu_bits for key, one in ledger.holdings.items() if one.cpu_bits}
     return CpuState(allocator.assignable_bits & ~reduce(or_, assigned.values(), 0), assigned)
 
 
 def memory_state(allocator: Allocator, ledger: Ledger) -> MemoryState:
-    """Return the memory manager's state; narrow blocks first, so that the result does not depend on order."""
+    """Return the memory manager's state.
+
+    Blocks on fewer NUMA nodes are assigned first, so that the result does not depend on the order of the
+    holdings.
+    """
     state = allocator.memory.initial_state()
     machine = state.machine
     assigned = {key: one.memory for key, one in ledger.holdings.items() if one.memory}

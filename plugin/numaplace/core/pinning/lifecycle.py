@@ -1,8 +1,10 @@
-"""The two moments at which a pod is planned. The daemon and the simulator both call these functions.
+"""Plans a pod's exclusive CPUs and memory. The daemon and the simulator both call these functions.
 
-``reserve`` runs at each GetPreferredAllocation, ``assign`` when the runtime creates a container. Each plans
-again with the devices that the pod holds by then, because the kubelet or a vendor's plugin may have chosen
-other devices than the earlier plan.
+A pod is planned at two points: ``reserve`` runs at each GetPreferredAllocation, and ``assign`` when the
+runtime creates a container. Each plans again with the devices that the pod holds by then, because the kubelet
+or a vendor's plugin may have chosen other devices than the earlier plan.
+
+The result is a new *ledger*, which records each container's *holding*: its exclusive CPUs and its memory.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ def is_pinned(allocator: Allocator, pod: Pod, container: Container) -> bool:
 
 
 def needs_plan(allocator: Allocator, pod: Pod) -> bool:
-    """Return False if the pod's devices can be chosen one resource at a time, which is faster."""
+    """Return false if the pod's devices can be chosen one resource at a time, which is faster."""
     settings, containers = allocator.settings, pod.in_order
     return (
         settings.strict
@@ -99,8 +101,9 @@ def assign(
 ) -> tuple[Ledger, Mapping[str, ContainerPlan]]:
     """Assign CPUs and memory to a container that is being created, and reserve them for later containers.
 
-    Returns the next ledger and the new plans by container; none if an earlier plan covers this container.
-    A container that restarts keeps its holding, and is planned again if it found no CPUs before.
+    Return the new ledger, and the new plans by container. There are no new plans if an earlier one covers
+    this container. A container that restarts keeps its holding. It is planned again only if it got no CPUs
+    before.
     """
     ledger = _without_reservation(ledger, pod)
     holding = ledger.of(pod.uid, container)
@@ -112,7 +115,8 @@ def assign(
             placed = set()
         skipped = {other.name for other in pod.in_order} - placed - {container}
     else:
-        # An earlier pinned container would be in the ledger if it still ran. A sidecar is restarted.
+        # Skip earlier containers that have finished: a pinned one that still ran would be in the ledger.
+        # Sidecars are not skipped, because they are restarted.
         skipped = {
             earlier.name
             for earlier in _before(pod, container)
@@ -132,7 +136,7 @@ def assign(
 
 
 def assign_cpus(allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, mask: int) -> Ledger:
-    """Assign only this container's CPUs, from the mask's NUMA nodes first: the fallback for a late plan."""
+    """Assign only this container's CPUs, preferring the mask's NUMA nodes. Used when a plan times out."""
     ledger, key = _without_reservation(ledger, pod), (pod.uid, container)
     state, near = cpu_state(allocator, ledger), Hint(mask or None, preferred=False)
     with suppress(AllocationError):
@@ -144,9 +148,10 @@ def assign_cpus(allocator: Allocator, ledger: Ledger, pod: Pod, container: str, 
 def rerun_init(
     allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, idle: Collection[str]
 ) -> Ledger:
-    """Prepare for an init container that runs again in a new sandbox, while later containers are ``idle``.
+    """Prepare for an init container that runs again in a new sandbox.
 
-    It borrows their CPUs. If these are too few they are released, and ``assign`` plans the pod again.
+    It borrows the CPUs of the pod's later containers, which are ``idle`` meanwhile. If those CPUs are too
+    few, they are released, and ``assign`` plans the pod again.
     """
     holdings = [holding for name, holding in ledger.of_pod(pod.uid).items() if name in idle]
     bits = reduce(or_, (holding.cpu_bits for holding in holdings), 0)
@@ -179,6 +184,7 @@ def _without(pod: Pod, names: Collection[str]) -> Pod:
         pod,
         containers=tuple(container for container in pod.containers if container.name not in names),
         init_containers=tuple(container for container in pod.init_containers if container.name not in names),
-        # The remainder might look Guaranteed. Pod-level resources rule out exclusive CPUs and memory.
+        # The remaining containers alone might look Guaranteed. Marking the pod as having pod-level resources
+        # prevents exclusive CPUs and memory in that case.
         pod_level=pod.pod_level or pod.qos is not QosClass.GUARANTEED,
     )

@@ -1,7 +1,8 @@
-"""Exclusive CPUs and memory follow a container's leading devices.
+"""Takes a container's exclusive CPUs and memory from the NUMA nodes of its leading devices.
 
-Each device gets its share of the CPUs on its own NUMA node, and the rest comes from the nearest NUMA nodes.
-The kubelet's managers take the CPUs within each NUMA node, and the memory of the CPUs' NUMA nodes.
+The *leading* devices are the container's GPUs, or all its devices if it has no GPU. Each gets its share of
+the CPUs on its own NUMA node, and any remainder comes from the nearest NUMA nodes. The kubelet's managers
+then choose the CPUs within each NUMA node, and take the memory from the CPUs' NUMA nodes.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ from numaplace.core.topology_manager.hint import Hint
 
 
 def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
-    """Count by NUMA node the CPUs that a pod under admission can get; empty unless they follow devices."""
+    """Count by NUMA node the CPUs that a pod under admission can get.
+
+    The result is empty if the settings do not place CPUs by devices.
+    """
     if not allocator.settings.cpus_follow:
         return {}
     free = usable_cpus(allocator, cpu_state(allocator, ledger.released(pod.uid)).default_bits)
@@ -33,7 +37,7 @@ def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
 
 
 class NearCpus(StatefulProvider[CpuState]):
-    """The CPU manager of a plan."""
+    """The CPU manager of a plan. It divides a container's CPUs among its leading devices."""
 
     def __init__(self, allocator: Allocator, devices: PlannedDevices) -> None:
         super().__init__(allocator.cpu)
@@ -69,11 +73,14 @@ def divide_cpus(
     held_bits: int = 0,
     contested: int = 0,
 ) -> Counter[int]:
-    """Return how many of ``wanted`` further CPUs each NUMA node gives. ``free_bits`` must have that many.
+    """Return how many of ``wanted`` further CPUs to take from each NUMA node.
 
-    ``leaders`` counts the leading devices by NUMA node. Each core goes to the NUMA node with the fewest CPUs
-    per device, ``held_bits`` included: with a GPU on each of two NUMA nodes and 4 + 2 CPUs held, 6 more are
-    divided 2 + 4. ``contested`` is the mask of the NUMA nodes that have such devices for later pods.
+    ``free_bits`` must have that many CPUs. ``leaders`` counts the leading devices by NUMA node. Each core is
+    taken from the NUMA node with the fewest CPUs per device so far, counting the ``held_bits`` too. For
+    example, with a GPU on each of two NUMA nodes and 4 + 2 CPUs held, 6 more are divided 2 + 4.
+
+    ``contested`` is the mask of the NUMA nodes that have such devices for later pods. Of equally near NUMA
+    nodes, these are used last.
     """
     cpu, distance = allocator.cpu, allocator.topology.distance
     numa, core = cpu.topology.numa, cpu.topology.cpus_per_core
@@ -84,11 +91,11 @@ def divide_cpus(
     taken = held.copy()
 
     def supply(node: int) -> tuple[float, ...]:
-        # A part of a core does not count, so a resize completes it before another NUMA node has its turn.
+        # A partial core does not count, so a resize completes that core before it uses another NUMA node.
         return taken[node] // step / leaders[node], -leaders[node], node
 
     def remoteness(node: int) -> tuple[int, ...]:
-        # Few NUMA nodes, and first those whose CPUs no device of a later pod needs.
+        # Prefer near NUMA nodes, then those without devices for later pods, then those already in use.
         nearest = min(distance(one, node) for one in leaders)
         return nearest, contested >> node & 1, -taken[node], -left[node]
 
@@ -108,7 +115,7 @@ def divide_cpus(
 
 
 class NearMemory(StatefulProvider[MemoryState]):
-    """The memory manager of a plan: memory goes with the exclusive CPUs, else with the leading devices."""
+    """The memory manager of a plan. Memory follows the exclusive CPUs, or else the leading devices."""
 
     def __init__(
         self, allocator: Allocator, devices: PlannedDevices, cpus: StatefulProvider[CpuState]
@@ -121,7 +128,7 @@ class NearMemory(StatefulProvider[MemoryState]):
             cpus = self._cpus.state.assigned_bits.get((pod.uid, container.name), 0)
             mask = mask_of(node for node, bits in self._numa.items() if bits & cpus) or mask_of(leaders)
             if mask != affinity.mask or not affinity.preferred:
-                # NUMA nodes whose memory another container spans can only be used together.
+                # If another container's memory spans several NUMA nodes, they can only be used together.
                 hints = self.container_hints(pod, container).get(MEMORY) or ()
                 wider = best_hint([hint for hint in hints if is_subset(mask, hint.mask or 0)])
                 affinity = Hint(wider.mask if wider else mask, preferred=False)

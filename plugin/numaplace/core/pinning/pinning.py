@@ -1,4 +1,4 @@
-"""What the runtime is to set for a container."""
+"""The cpuset that the container runtime must apply to a container."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Pinning:
 
 
 def pinning_of(allocator: Allocator, holding: Holding | None, *, pool: str) -> Pinning | None:
-    """Return a container's exclusive CPUs or the shared pool; None if another component set its cpuset."""
+    """Return a container's exclusive CPUs or the shared pool; ``None`` if another component set its CPUs."""
     if holding is None:
         return Pinning(pool)
     if holding.foreign:

@@ -1,9 +1,11 @@
-"""One plan for a pod: exclusive CPUs, memory, hugepages and devices of its containers, each merged once.
+"""Plans the exclusive CPUs, memory, hugepages and devices of a pod's containers together.
 
-The kubelet's own admission (``core.managers.admission``) runs on the kubelet's own managers, with the scores,
-strategy and weights of KEP-6007. It differs in what a refusal means: under ``best-effort`` a container that
-cannot get exclusive CPUs runs in the shared pool, and one whose memory fits no NUMA node gets it from any.
-Under that policy, CPUs and memory also follow the devices instead of the merge (``core.pinning.near``).
+It runs the port of the kubelet's admission (``core.managers.admission``) and managers, with the scores,
+strategy and weights of KEP-6007. Under ``best-effort`` it differs from the kubelet in two ways:
+
+- A failed allocation does not reject the pod. A container that cannot get exclusive CPUs runs in the shared
+  pool, and memory that fits no NUMA node may come from any.
+- CPUs and memory follow the devices instead of the merged topology hint (``core.pinning.near``).
 """
 
 from __future__ import annotations
@@ -40,10 +42,11 @@ _ADMISSION_LIMITS = Limits(pairs=256 * 256)
 
 @dataclass(frozen=True, slots=True)
 class ContainerPlan:
-    """What one container gets. ``affinity`` is the chosen mask, ``None`` for no preference.
+    """The plan for one container. ``affinity`` is the chosen NUMA mask, or ``None`` for no preference.
 
-    ``decision`` has the hints, scores and candidates that led there, under ``options``; with scope ``pod`` it
-    is the pod's. ``lacking`` describes each resource that the container could not get exclusively.
+    ``decision`` has the hints, scores and candidates that led to it under ``options``. With scope ``pod``, it
+    is the decision for the whole pod. ``lacking`` describes each resource that the container could not get
+    exclusively.
     """
 
     name: str
@@ -59,10 +62,10 @@ class ContainerPlan:
 
 @dataclass(frozen=True, slots=True)
 class PodPlan:
-    """The plan, and the ledger in which the pod has what it was planned.
+    """The plans of a pod's containers, and the ledger that includes them.
 
-    ``refusal``: under ``restricted`` and ``single-numa-node`` the pod cannot be aligned, and why. The plan is
-    then that of ``best-effort``, for callers that cannot reject the pod.
+    ``refusal`` is the reason why the pod cannot be aligned under ``restricted`` or ``single-numa-node``, or
+    empty. With a refusal, the plan is that of ``best-effort``, for callers that cannot reject the pod.
     """
 
     pod: Pod
@@ -82,12 +85,14 @@ def plan(
     interrupt: Interrupt = never,
     explain: bool = True,
 ) -> PodPlan:
-    """Plan a pod that is being admitted, or one whose containers are being created.
+    """Plan a pod that is being admitted, or whose containers are being created.
 
-    ``devices`` are those of all resources that have any, ours or not; ``held`` is what containers of this
-    pod have been given before. What the ledger already holds for the pod stays as it is. Never refuses a pod
-    under ``best-effort``. Without ``explain`` the work is bounded and much less, but decisions lack
-    candidates that lose, and the last container's ``devices`` are not picked.
+    ``devices`` covers all device resources, including those of other plugins. ``held`` are the devices that
+    the pod's containers already have. The pod's existing holdings in the ledger are kept. Under
+    ``best-effort``, the result never has a refusal.
+
+    Without ``explain``, the work is bounded and much smaller. The decisions then omit the losing candidates,
+    and the last container's ``devices`` are not picked.
     """
     policy = allocator.settings.policy
     refusal = ""
@@ -123,9 +128,10 @@ class _NoDevices:
 
 
 class _Manager:
-    """Makes a manager interruptible. With ``lacking``, a failed allocation is recorded there, not raised.
+    """Wraps a resource manager, and calls ``interrupt`` before each step, so that a plan can time out.
 
-    Nothing is allocated to the container ``skips``.
+    If ``lacking`` is given, a failed allocation is recorded there instead of raised. The container ``skips``
+    gets no allocation.
     """
 
     def __init__(
@@ -221,7 +227,7 @@ class _Admission:
         uid = self._pod.uid
         ledger = self._ledger.with_pod(
             uid,
-            # Where the pod's spec is not known, its containers are planned one by one.
+            # Keep the pod's other holdings: without a known spec, its containers are planned one by one.
             self._ledger.of_pod(uid) | {name: planned.holding for name, planned in containers.items()},
             planned_at_seconds=at_seconds,
         )

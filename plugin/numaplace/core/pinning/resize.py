@@ -1,4 +1,4 @@
-"""In-place resize of a container: its exclusive CPUs and its memory grow and shrink around what it has."""
+"""In-place resize: grows or shrinks a container's current exclusive CPUs and memory."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from numaplace.util.errors import AllocationError
 
 @dataclass(frozen=True, slots=True)
 class Resized:
-    """The ledger after a resize; ``refused`` says why the container keeps the CPUs that it had."""
+    """The ledger after a resize. ``refused`` is the reason if the container's CPUs could not be changed."""
 
     ledger: Ledger
     refused: str = ""
@@ -36,15 +36,18 @@ def resize(
     first_bits: int = 0,
     device_masks: Collection[int] = (),
 ) -> Resized:
-    """Give a container what its new spec requests. ``pod`` is the pod with its new spec.
+    """Give a container the CPUs and memory that it now requests. ``pod`` has the new spec.
 
     ``first_bits`` are the CPUs that the container started with. It may have bound threads to them, so they
-    are the last to go and the first to return. ``device_masks`` has the NUMA nodes of each leading device,
-    among which CPUs are divided as at the admission. For example, with a GPU on each of two NUMA nodes,
-    ``2-5,10-13`` shrinks to ``2-3,10-11``, and grows back to ``2-5,10-13`` if those are still free.
+    are removed last and added back first.
 
-    If CPUs cannot be added, it keeps what it has. Memory that has become too much for its NUMA nodes may come
-    from more of them: the kubelet has granted it already. Without a change the ledger is the same one.
+    ``device_masks`` has the NUMA nodes of each of its GPUs, or of all its devices if it has no GPU. CPUs are
+    divided among them as at admission. For example, with a GPU on each of two NUMA nodes, ``2-5,10-13``
+    shrinks to ``2-3,10-11``, and grows back to ``2-5,10-13`` if those are still free.
+
+    If CPUs cannot be added, the container keeps its current ones. Memory that no longer fits its NUMA nodes
+    may come from further ones, because the kubelet has already granted it. If nothing changes, the same
+    ledger is returned.
     """
     holding = ledger.of(pod.uid, container.name)
     if holding is None or holding.foreign:
@@ -66,14 +69,14 @@ def resize(
 
 @dataclass(frozen=True, slots=True)
 class _CpuChoice:
-    """Chooses one container's CPUs; sets of CPUs are bits. ``leaders`` counts its devices by NUMA node."""
+    """Chooses one container's CPUs, as bit masks. ``leaders`` counts its devices by NUMA node."""
 
     allocator: Allocator
     first_bits: int
     leaders: Mapping[int, int]
 
     def resized(self, ledger: Ledger, *, held: int, wanted: int) -> int:
-        """Return ``wanted`` CPUs: a part of those ``held``, or all and more. Raises ``AllocationError``."""
+        """Return ``wanted`` CPUs: a subset or a superset of ``held``. Raises ``AllocationError``."""
         if not held or not wanted:
             # A container's first CPUs need a plan (``lifecycle.assign``).
             return 0
@@ -101,7 +104,7 @@ class _CpuChoice:
         return self._extended(held, pool=usable if missing <= usable.bit_count() else free, count=missing)
 
     def _extended(self, kept: int, *, pool: int, count: int) -> int:
-        """Return ``kept`` and ``count`` CPUs of the pool, with each device's share on its NUMA node."""
+        """Return ``kept`` plus ``count`` CPUs of the pool, with each device's share on its NUMA node."""
         if not self.leaders:
             return self._with_closest(kept, pool=pool, count=count)
         shares = divide_cpus(self.allocator, count, leaders=self.leaders, free_bits=pool, held_bits=kept)
@@ -110,7 +113,7 @@ class _CpuChoice:
         return kept
 
     def _with_closest(self, kept: int, *, pool: int, count: int) -> int:
-        """Add CPUs of the pool: the container's first ones, then the rest of its cores, then any."""
+        """Add CPUs of the pool: first the container's original ones, then siblings of its CPUs, then any."""
         total = kept.bit_count() + count
         kept = self._filled(kept, pool=pool & self.first_bits, total=total)
         kept = self._filled(kept, pool=pool & self.allocator.cpu.topology.bits_of_cores_of(kept), total=total)

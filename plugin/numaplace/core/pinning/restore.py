@@ -1,7 +1,7 @@
-"""Rebuild the ledger from the containers that the runtime lists.
+"""Rebuilds the ledger of exclusive CPUs and memory from the containers that the runtime lists.
 
-The pod's spec says what a container is entitled to. Its cpuset only says which CPUs it keeps, and our
-annotation only breaks ties.
+The pod's spec decides how many exclusive CPUs a container is entitled to. Its cpuset only decides which CPUs
+it keeps, and numaplace's annotation only breaks ties.
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ from numaplace.core.pinning.ledger import EMPTY, Holding, Ledger
 
 @dataclass(frozen=True, slots=True)
 class RunningContainer:
-    """A container's cpuset (empty if none is set), and its entitlement by the spec.
+    """A container's cpuset (empty if none is set), and the CPUs and memory that its spec entitles it to.
 
-    ``annotated`` is the holding in our annotation. It dates from the creation: updates do not change it.
+    ``annotated`` is the holding that numaplace's annotation records. It dates from the container's creation,
+    because updates cannot change annotations.
     """
 
     key: ContainerKey
@@ -46,9 +47,10 @@ class RunningContainer:
 def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: Ledger = EMPTY) -> Ledger:
     """Return the ledger with the holdings that these containers keep. Their order does not matter.
 
-    An entitled container keeps a cpuset that is its own, whoever set it: an earlier daemon with other
-    settings, or a kubelet that was ``static``. The caller resizes it if the count differs, and places the
-    entitled containers that keep none. All others belong in the shared pool, unless marked as foreign.
+    A container that is entitled to exclusive CPUs keeps an exclusive cpuset, even one from an earlier daemon
+    with other settings, or from a kubelet with the ``static`` policy. The caller resizes it if the count
+    differs, and assigns CPUs to entitled containers that keep none. All other containers belong in the shared
+    pool, unless their annotation says that another component sets their cpuset.
     """
     containers = sorted(running, key=lambda container: (not container.is_as_annotated, container.key))
     pools = {container.cpu_bits for container in containers if not container.whole_cpus}
@@ -87,7 +89,7 @@ def with_idle(restored: Ledger, previous: Ledger, existing: Collection[Container
 
 
 def within(allocator: Allocator, ledger: Ledger) -> Ledger:
-    """Return the ledger without CPUs that pods can no longer use, and without memory that is not assigned."""
+    """Return the ledger without the CPUs and the memory that the allocator can no longer use."""
     nodes = allocator.memory.initial_state().machine.nodes.keys()
     holdings = {
         key: replace(
@@ -103,7 +105,8 @@ def within(allocator: Allocator, ledger: Ledger) -> Ledger:
 def foreign_holding(allocator: Allocator, cpu_bits: int) -> Holding:
     """Return the holding of a container whose cpuset another component sets.
 
-    A cpuset with all always-shared CPUs is that component's shared pool; its CPUs are not withheld.
+    A cpuset that includes all of ``always_shared_bits`` is that component's shared pool. Its CPUs can still
+    be assigned to other containers.
     """
     is_pool = not allocator.always_shared_bits & ~cpu_bits
     return Holding(0 if is_pool else cpu_bits & allocator.cpu.topology.all_bits, created=True, foreign=True)
@@ -121,7 +124,7 @@ def _is_own(allocator: Allocator, container: RunningContainer, pools: set[int]) 
     was_created_sharing = container.annotated is not None and not container.annotated.cpu_bits
     if bits.bit_count() == container.whole_cpus and not was_created_sharing:
         return always_shared & ~bits != 0
-    # Fewer: a resize found no more CPUs.
+    # The cpuset can be smaller than the request, if a resize found no more CPUs.
     return bits.bit_count() <= container.whole_cpus and not bits & always_shared
 
 
@@ -130,7 +133,7 @@ def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBl
     nodes = tuple(sorted(container.memory_nodes.difference(allocator.gpu_memory_nodes)))
     if not nodes or not machine.nodes.keys() >= set(nodes):
         return ()
-    # All NUMA nodes are also what an unbound container has.
+    # A container with unbound memory also has all NUMA nodes, so the annotation decides that case.
     is_bound = len(nodes) < len(machine.nodes) or nodes == (container.annotated or Holding()).memory_nodes
     if not is_bound or not machine.satisfies(mask_of(nodes), container.memory_bytes):
         return ()

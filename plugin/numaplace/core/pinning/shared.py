@@ -1,4 +1,4 @@
-"""Mode ``exclusive``: containers in the shared pool follow their devices within that pool."""
+"""Mode ``exclusive``: limits a container in the shared pool to the pool's CPUs near its devices."""
 
 from __future__ import annotations
 
@@ -12,15 +12,16 @@ from numaplace.core.pinning.follow import largest_load, nodes_beside
 from numaplace.core.pinning.ledger import Ledger, shared_bits
 
 Follower = tuple[Sequence[int], int]
-"""The masks of a container's devices, and its CPU request in thousandths."""
+"""The NUMA masks of a container's devices, and its CPU request in millicores."""
 
 
 def shared_beside(
     allocator: Allocator, ledger: Ledger, followers: Mapping[ContainerKey, Follower]
 ) -> dict[ContainerKey, int]:
-    """Return the shared CPUs of each container's NUMA nodes, by the rule of mode ``follow``.
+    """Return for each container the shared CPUs on its devices' NUMA nodes, as mode ``follow`` would.
 
-    Containers are served in order. Those whose requests do not fit are omitted: they run on the whole pool.
+    Containers are considered in order. Those whose requests no longer fit are omitted, and run on the whole
+    pool.
     """
     found: dict[ContainerKey, int] = {}
     if not followers:

@@ -1,4 +1,4 @@
-"""The ledger as a ``NodeView``: the CPUs and memory that numaplace assigns through NRI."""
+"""Converts the CPUs and memory that numaplace assigns through NRI to a ``NodeView``, for reports."""
 
 from __future__ import annotations
 
@@ -15,15 +15,19 @@ from numaplace.core.state.view import AlignmentPolicy, NodeView
 
 
 def ledger_view(allocator: Allocator, ledger: Ledger, names: Mapping[PodUid, PodKey]) -> NodeView:
-    """Return everything that a new pod cannot get: created, planned and foreign holdings.
+    """Return a view with all CPUs and memory that a new pod cannot get.
 
-    A pod that is missing from ``names`` is named by its UID. Each CPU has one holder. A planned init
-    container shares CPUs with later containers of its pod, and foreign cpusets may overlap any other.
+    That includes planned containers, and those whose cpuset another component has set. A pod that is missing
+    from ``names`` is named by its UID.
+
+    The view gives each CPU to one container, although holdings can overlap: a planned init container shares
+    CPUs with its pod's later containers, and another component's cpuset may overlap any other.
     """
     assignable = allocator.assignable_bits
     unclaimed = assignable
     containers: dict[PodKey, list[ContainerUse]] = {}
-    # App containers follow init containers in the ledger, and they keep the CPUs.
+    # Go backwards, so that a shared CPU counts for the app container, which follows the init container in the
+    # ledger and keeps the CPU.
     last_first = list(ledger.holdings.items())[::-1]
     for (uid, name), holding in sorted(last_first, key=lambda entry: entry[1].foreign):
         bits = holding.cpu_bits & unclaimed
