@@ -1,8 +1,9 @@
-"""The phases of attaching to a device plugin and of leaving it. ``advance`` is the only transition.
+"""The state machine for attaching to a device plugin and leaving it. ``advance`` is the only transition.
 
-From 1.37 the kubelet returns to the plugin when numaplace disconnects, so numaplace only registers and stops.
-An older kubelet never returns. For each resource it has an *endpoint*, which it calls, and a *current
-client* (``plugin/v1beta1/handler.go``):
+To *attach* is to register as a newer endpoint of a resource that a vendor's plugin already serves, so that
+the kubelet calls numaplace instead. From 1.37 the kubelet returns to the plugin when numaplace disconnects,
+so numaplace only registers and stops. An older kubelet never returns. For each resource it has an *endpoint*,
+which it calls, and a *current client* (``plugin/v1beta1/handler.go``):
 
 - A registration makes its socket the current client at once, and the endpoint when the socket has responded
   to GetDevicePluginOptions. Earlier ListAndWatch streams stay open, and their lists still count.
@@ -11,7 +12,8 @@ client* (``plugin/v1beta1/handler.go``):
 - A registration that fails *clears* the current client, and changes nothing else (``connectClient``).
 - When the endpoint's connection breaks, the next call dials the same path again.
 
-So numaplace registers a symbolic link, and prepares the way back before it responds to the kubelet:
+So numaplace registers a symbolic link, and prepares the kubelet's return to the plugin before it responds to
+GetDevicePluginOptions:
 
                       the link points to    the kubelet calls    current client
     CONNECTING        numaplace             the plugin           numaplace
@@ -22,7 +24,8 @@ So numaplace registers a symbolic link, and prepares the way back before it resp
 
 A kill after any of these steps leaves the devices healthy, and the plugin reachable. The price is that the
 kubelet misses the plugin's exit. A *record* on the node says so, and while it exists, a daemon watches the
-plugin and reports its exit.
+plugin and reports its exit. A record is *abandoned* when no attached daemon holds its lock. A *visit* to such
+a record compares it with the node, and corrects the kubelet's devices if necessary.
 
 The last daemon *hands the resource back* instead: it registers the plugin's socket, which makes the plugin
 the current client again. That opens a further stream. NVIDIA's plugin sends each list on one of its streams,
@@ -36,11 +39,18 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 MAX_INSPECTIONS = 6
-"""A plugin in a crash loop may never be steady. The record then stays for the next attempt."""
+"""The limit on inspections, because a plugin in a crash loop may never become steady.
+
+The record then stays for the next visit.
+"""
 
 
 class Phase(Enum):
-    """Each phase is one step for the adapter, which ends with an ``Outcome``."""
+    """Each phase is one step that the adapter performs, and that ends with an ``Outcome``.
+
+    A plugin is *steady* when its socket has been unchanged, or missing, for longer than a quick restart
+    takes.
+    """
 
     STARTING = auto()
     """Start numaplace's server."""
@@ -49,17 +59,19 @@ class Phase(Enum):
     CONNECTING = auto()
     """Call Register, and wait until the kubelet asks for the options."""
     TURNING_LINK = auto()
+    """Point the link to the plugin's socket."""
     CLEARING = auto()
+    """Make a registration fail on purpose, so that the kubelet has no current client."""
     ACCEPTING = auto()
     """Respond with the options, and wait until Register returns."""
     ATTACHED = auto()
     """Forward calls. The outcome is a ``Cause``."""
     YIELDING = auto()
-    """Clear the client: it is a second plugin, which a kill of the daemon would disconnect."""
+    """Clear the current client. It is now a second plugin, which a kill of the daemon would disconnect."""
     AWAITING_RESTART = auto()
     """Wait until the plugin is steady, because it must not register between the next two phases."""
     CLEARING_AGAIN = auto()
-    """This also fails if the plugin's socket has changed since the wait."""
+    """Clear the current client again. This also fails if the plugin's socket has changed since the wait."""
     ENDING_STREAM = auto()
     STOPPING = auto()
     """Finish the open calls, and stop the server."""
@@ -70,6 +82,7 @@ class Phase(Enum):
     REPORTING_EXIT = auto()
     """Register a server whose stream ends at once, so that the kubelet marks the devices as unhealthy."""
     HANDING_BACK = auto()
+    """Register the plugin's socket, so that the plugin is the current client again."""
     FORGETTING = auto()
     """Remove the record."""
     ENDED = auto()
@@ -86,7 +99,7 @@ class Cause(Enum):
     """An event that ends the phase ATTACHED."""
 
     LEAVE = auto()
-    """Any reason to leave that an inspection can find out by itself, or need not know."""
+    """Any other reason to leave. The later inspection either detects it, or does not depend on it."""
     DISCONNECTED = auto()
     """The plugin's stream to the kubelet has ended, although its socket may still respond."""
     REDIRECTED = auto()
@@ -107,7 +120,7 @@ class Devices(Enum):
     """The resource's allocatable devices, compared with the record."""
 
     SAME = auto()
-    """At least one is in the record."""
+    """At least one of the devices is in the record."""
     OTHER = auto()
     NONE = auto()
     UNKNOWN = auto()
@@ -115,7 +128,7 @@ class Devices(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Inspection:
-    """The node while numaplace is not attached."""
+    """The state of the plugin and the kubelet while numaplace is not attached."""
 
     is_outdated: bool
     """The record's kubelet has exited, or another registration of numaplace serves the resource."""
@@ -125,7 +138,7 @@ class Inspection:
     devices: Devices
     has_second_plugin: bool
     has_started_since_visit: bool = False
-    """The plugin has started after an earlier visit to this record, and so after the last clearing."""
+    """The plugin has started after an earlier visit, and so after the current client was last cleared."""
 
 
 Outcome = Result | Cause | Inspection
@@ -210,7 +223,7 @@ def _while_attaching(state: State, result: Result) -> State:
     if state.phase is Phase.ACCEPTING:
         # A registration that has timed out may have succeeded.
         return _after_cause(state, Cause.LEAVE)
-    # The kubelet has not got the options, so it has opened no stream.
+    # The kubelet has not received the options, so it has opened no stream.
     return replace(state, phase=Phase.STOPPING)
 
 
@@ -234,7 +247,8 @@ def _after_inspection(state: State, found: Inspection) -> Phase:
     if not state.uses_link:
         return _for_record_without_link(found)
     remedy = _remedy(state, found)
-    # Either registration could meet that of a restarting plugin, and disconnect it or add a stream.
+    # Both remedies register with the kubelet. That could race with the registration of a restarting plugin,
+    # and disconnect it or add a stream.
     may_be_restarting = found.plugin is not Plugin.SAME and not found.is_steady
     if remedy in (Phase.REPORTING_EXIT, Phase.HANDING_BACK) and may_be_restarting:
         return Phase.WAITING
@@ -248,10 +262,12 @@ def _remedy(state: State, found: Inspection) -> Phase:
     is_disconnected = state.cause is Cause.DISCONNECTED and found.plugin is Plugin.SAME
     if found.plugin is Plugin.GONE or is_disconnected:
         return Phase.FORGETTING if found.devices is Devices.NONE else Phase.REPORTING_EXIT
-    # Its own registration has made the plugin the current client, unless a failed remedy has cleared that.
+    # The restarted plugin's own registration has made it the current client, unless a failed remedy has
+    # cleared that since.
     if found.has_started_since_visit and found.devices is not Devices.NONE and not state.failures:
         return Phase.FORGETTING if found.is_steady else Phase.WAITING
-    # The list of a second plugin that has exited. A plugin that has restarted may have other ids by itself.
+    # Other ids under the same process come from a second plugin that has exited. After a restart, they may be
+    # the plugin's own.
     has_foreign_list = found.devices is Devices.OTHER and found.plugin is Plugin.SAME
     if found.devices is Devices.NONE or has_foreign_list or state.is_last:
         return Phase.HANDING_BACK
@@ -259,7 +275,10 @@ def _remedy(state: State, found: Inspection) -> Phase:
 
 
 def _for_record_without_link(found: Inspection) -> Phase:
-    """Version 0.6.0 wrote records on all kubelets, and its kill took the devices only before 1.37."""
+    """Return the next phase for a record of version 0.6.0.
+
+    That version wrote records on all kubelets, but a kill of it made the devices unhealthy only before 1.37.
+    """
     if found.plugin is not Plugin.SAME or found.has_second_plugin:
         return Phase.FORGETTING
     if found.devices is Devices.UNKNOWN:
@@ -275,5 +294,6 @@ def _after_remedy(state: State, result: Result) -> State:
         # The plugin may have exited or returned meanwhile, so the node gets one more inspection.
         phase = Phase.ENDED if state.failures else Phase.INSPECTING
         return replace(state, phase=phase, failures=state.failures + 1)
-    # A plugin that has returned during the report of its exit has lost its devices again.
+    # Inspect again after reporting an exit: if the plugin returned meanwhile, the report has made its devices
+    # unhealthy again.
     return replace(state, phase=Phase.FORGETTING if state.phase is Phase.HANDING_BACK else Phase.INSPECTING)

@@ -18,10 +18,12 @@ _ADDRESS = re.compile(r"([0-9a-f]{4,8}:)?[0-9a-f]{2}:[01][0-9a-f]\.[0-7]")
 class Function:
     """A device and its PCI function. An empty field is unknown.
 
-    For a VF, ``address`` is its own, and ``path`` leads to its PF: NICs with one path share a port.
-    A NIC may have ``has_rdma`` without ``rdma_names``, because a pod's network namespace can hide the names.
-    ``has_real_root_port`` is false on the flat bus of a virtual machine. ``unit`` and ``card`` are from
-    the ``Sharing`` of a GPU's resource.
+    - For a VF, ``address`` is the VF's own, and ``path`` leads to its PF. So NICs with the same path share a
+      port.
+    - ``has_rdma`` can be true without ``rdma_names``, because a pod's network namespace can hide the names.
+    - ``has_real_root_port`` is false on the flat PCI bus of a virtual machine.
+    - ``unit`` and ``card`` come from the ``Sharing`` of a GPU's resource: whether the device is a whole GPU
+      or a share, and of which card.
     """
 
     id: str
@@ -49,14 +51,17 @@ class Function:
 
 
 def pci_order(function: Function) -> tuple[object, ...]:
-    """Return the key for ascending PCI addresses, with unknown ones last. A longer domain is larger."""
+    """Return a sort key for ascending PCI addresses, with unknown ones last.
+
+    The length is compared first, because the domain can have more than four digits.
+    """
     return not function.address, len(function.address), function.address, natural_key(function.id)
 
 
 def as_stated(device: Device, kind: DeviceKind) -> Function:
-    """Return the function of a device by its own record, as from a scenario or a file of declared devices.
+    """Return a device's ``Function`` without reading the host, as for a scenario or declared devices.
 
-    The end of a NIC's path may be the address of its PF, so only a GPU takes its address from there.
+    Only a GPU takes its address from the end of its PCI path, because a NIC's path may end at its PF.
     """
     names = (device.address, device.id, *(device.pci_path[-1:] if kind is DeviceKind.GPU else ()))
     match = next(filter(None, map(_ADDRESS.fullmatch, names)), None)

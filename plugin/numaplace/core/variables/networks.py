@@ -3,7 +3,7 @@
 The cabling is unknown, so each resource counts as a network. *Rails* are the exception: resources of one card
 each, whose names differ only in numbers or in a final letter, such as ``rail0`` and ``rail1``, or ``ib_a``
 and ``ib_b``. The names matter because the PCI tree cannot tell two rails from a compute card and a storage
-card. Rails that are not recognised only lengthen each GPU's list.
+card. If rails are not recognised, the only effect is that each GPU's list of NICs is longer.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ _RAIL_NUMBER = re.compile(r"\d[\da-f]*|(?<=[-_.])[a-zA-Z]$")
 def networks_of(
     nics: Mapping[ResourceName, Collection[Function]], located: LocatedResources
 ) -> list[Network]:
-    """Return the networks in the order of their names. A NIC of several resources counts in the first.
+    """Return the networks, sorted by resource name. A NIC of several resources counts only in the first.
 
-    A resource that is not ``located`` is a shared one, of which the container has all NICs.
+    A resource that is missing from ``located`` is a shared one, which gives the container all its NICs.
     """
     networks: dict[str, list[Function]] = {}
     seen: set[str] = set()

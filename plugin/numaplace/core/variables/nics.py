@@ -1,4 +1,4 @@
-"""Divides a container's NICs among its GPUs, each network by itself.
+"""Divides a container's NICs among its GPUs, separately for each network.
 
 ``core.placement.matching`` chooses the container's devices as sets, and does not say which NIC serves which
 GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if its network has no nearer one, and all NICs
@@ -21,7 +21,7 @@ from numaplace.core.variables.function import Function, pci_order
 from numaplace.core.variables.networks import Network
 
 _Near = Mapping[Function, Mapping[Function, Level]]
-"""The near NICs of each GPU in the order of their addresses, with their levels."""
+"""The near NICs of each GPU, sorted by address, each with its PCI distance from the GPU."""
 
 
 def one_per_port(nics: Iterable[Function]) -> list[Function]:
@@ -35,14 +35,14 @@ def one_per_port(nics: Iterable[Function]) -> list[Function]:
 def nics_of_gpus(
     topology: NumaTopology, gpus: Sequence[Function], networks: Sequence[Network]
 ) -> list[list[Function]]:
-    """Return the NICs of each GPU, network by network. NICs with RDMA exclude those without.
+    """Return the NICs of each GPU, network by network. If any NIC has RDMA, those without are omitted.
 
-    Some programs take only a GPU's first NIC. So all GPUs have the networks in the same order: the nearest
-    first, and of equally near ones that with more NICs.
+    Some programs use only a GPU's first NIC. So all GPUs have the networks in the same order: the nearest
+    first, and among equally near ones the network with more NICs.
     """
     nics = [nic for network in networks for nic in network]
     if not all(nic.path for nic in nics):
-        # A NIC without a position may be the nearest.
+        # A NIC without a PCI path might be the nearest, so no result would be certain.
         return [[] for _ in gpus]
     usable = {nic for nic in nics if nic.has_rdma} or set(nics)
     divisions = [
@@ -82,7 +82,10 @@ def _near(topology: NumaTopology, gpu: Function, nics: Sequence[Function]) -> di
 
 
 def _divide(near: _Near) -> dict[Function, list[Function]]:
-    """Give each GPU its first NIC, and each remaining NIC to a GPU whose first one is no nearer."""
+    """Give each GPU a first NIC.
+
+    Each remaining NIC goes to a GPU to which it is as near as that first one.
+    """
     first = _first_nics(near)
     given = {gpu: [first[gpu]] for gpu in near}
     remaining = {nic for levels in near.values() for nic in levels}.difference(first.values())
@@ -101,7 +104,8 @@ def _divide(near: _Near) -> dict[Function, list[Function]]:
 def _first_nics(near: _Near) -> dict[Function, Function]:
     """Give each GPU the nearest NIC on a least used port.
 
-    The areas of a PCI tree are nested, so the most ports are used if GPUs with few near NICs choose first.
+    The subtrees of a PCI tree are nested, so letting the GPUs with the fewest near NICs choose first uses the
+    most ports.
     """
     port_users: Counter[PciPath] = Counter()
     nic_users: Counter[Function] = Counter()

@@ -1,7 +1,7 @@
 """Finds the container that an Allocate call is for, because the call does not name it.
 
 ``core.state.attribution`` returns the probable container, which is enough for a preference. A variable must
-be true, so this module returns every container that is possible, and the caller needs exactly one.
+be correct, so this module returns every container that is possible, and the caller needs exactly one.
 
 The kubelet allocates a pod's containers in order (``allocateAlignedResources``), and a List shows each of a
 container's resources as soon as its Allocate has returned (``allocateContainerResources``). So within a pod,
@@ -42,10 +42,10 @@ def possible_recipients(
     admitted: Collection[PodKey],
     unlisted: Unlisted,
 ) -> Iterator[Recipient]:
-    """Yield the next container to get the resource in each listed pod with a spec.
+    """Yield, for each listed pod with a known spec, the next container that will get the resource.
 
-    Pods that count as ``admitted`` are searched too, except for their init containers: a pod that is
-    recreated between two Lists can pass for its predecessor.
+    Pods that count as ``admitted`` are searched too, except for their init containers, because a pod that is
+    recreated between two Lists can be mistaken for its predecessor.
     """
     for key, uses in entries.items():
         pod = specs.get(key)
@@ -61,11 +61,14 @@ def possible_recipients(
 
 
 def _remaining(pod: Pod, use: PodUse, unlisted: Unlisted) -> Iterator[Recipient]:
-    """Yield the containers from the last one that is listed with any resource. Earlier ones are complete."""
+    """Yield the pod's containers, starting at the last one that the List shows with any resource.
+
+    The earlier containers already have all their devices.
+    """
     listed = {container.name: container.devices for container in use.containers}
     names = [container.name for container in pod.in_order]
     if not listed.keys() <= set(names):
-        # The spec is that of another pod with this name.
+        # The spec belongs to another pod with the same name.
         return
     last = last_touched(use)
     start = names.index(use.containers[last].name) if last >= 0 else 0

@@ -24,9 +24,9 @@ NAMES = frozenset({IDS, PCI, NUMA, CPUS, NIC_PCI, NIC_RDMA})
 UNKNOWN = "-"
 
 MAX_DEVICES = 256
-"""More GPUs or NICs than any container has. Some plugins list a device for each MiB of a GPU's memory."""
+"""More GPUs or NICs than any real container has. Some plugins list a device for each MiB of GPU memory."""
 MAX_VALUE_LENGTH = 32 * 1024
-"""Linux starts no program with a variable above 128 KiB (``MAX_ARG_STRLEN``)."""
+"""Linux cannot start a program with a variable above 128 KiB (``MAX_ARG_STRLEN``)."""
 
 _SAFE = re.compile(r"\w[\w.:/@+-]*", re.ASCII)
 
@@ -34,7 +34,7 @@ _SAFE = re.compile(r"\w[\w.:/@+-]*", re.ASCII)
 def variables_of(
     topology: NumaTopology, gpus: Collection[Function], networks: Sequence[Network] = ()
 ) -> dict[str, str]:
-    """Return the variables that have a known entry; none if the ids say nothing about the GPUs' positions."""
+    """Return the variables that have at least one known entry; none if no GPU's position is known."""
     if len(gpus) > MAX_DEVICES or not any(gpu.address or gpu.nodes for gpu in gpus):
         return {}
     if any(gpu.unit is Unit.BOOKED for gpu in gpus):
@@ -71,7 +71,7 @@ def _by_gpu(devices: Iterable[Function]) -> list[list[Function]]:
 
 
 def _numa_nodes(topology: NumaTopology, gpu: Function) -> tuple[int, ...]:
-    """Return the GPU's NUMA nodes. Firmware often states none on a machine that has only one."""
+    """Return the GPU's NUMA nodes. On a machine with only one NUMA node, firmware often reports none."""
     return gpu.nodes or (topology.nodes if len(topology.nodes) == 1 else ())
 
 
