@@ -246,7 +246,7 @@ async def test_a_source_that_raises_is_told_once_and_harms_nobody(site: Site, od
 async def test_a_source_that_hangs_holds_up_its_own_resource_only(
     site: Site, odd: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("numaplace.daemon.resources.running.TURN_SECONDS", 0.1)
+    monkeypatch.setattr("numaplace.daemon.resources.running.ORDER_WAIT_SECONDS", 0.1)
     release = threading.Event()
 
     def scan() -> Scan:

@@ -140,7 +140,7 @@ async def test_a_look_that_takes_too_long_is_a_failed_one_and_is_logged_once(
     async with site.serving() as served:
         hang()
         # A sound scan may miss so short a limit, too: it applies only once the GPUs' scan really hangs.
-        monkeypatch.setattr("numaplace.daemon.resources.host_look.LOOK_LIMIT_SECONDS", 0.05)
+        monkeypatch.setattr("numaplace.daemon.resources.host_scan.SCAN_LIMIT_SECONDS", 0.05)
         await served.rescan(GPU, times=3)
         assert served.count("numaplace_device_scan_failed", resource=GPU) == 1
         assert len(site.kubelet.allocatable(GPU)) == SIZES[GPU], "nothing is taken away"

@@ -20,7 +20,7 @@ from numaplace.core.model.topology import NumaTopology
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.request import Call
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
-from numaplace.daemon.resources.host_supply import MAX_GONE, HostSupply
+from numaplace.daemon.resources.host_supply import MAX_REMOVED, HostSupply
 from numaplace.daemon.resources.service import ResourceService
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import PeerError
@@ -116,7 +116,7 @@ def clock():
 async def service(steering, clock):
     context = context_of(steering, clock=clock)
     supply = HostSupply(GPU, Source(), context, SETTINGS)
-    await supply.look()
+    await supply.rescan()
     return ResourceService(GPU, supply, context, SETTINGS)
 
 
@@ -170,19 +170,19 @@ async def test_an_id_of_another_plugin_may_be_another_device(steering, clock, re
 async def test_of_devices_that_have_gone_only_the_latest_are_answered_for():
     """A vendor's replica ids never end; a device that has just gone may be about to be allocated."""
     source = Source()
-    shown = [Device(DeviceId(f"d{number}"), (0,)) for number in range(MAX_GONE + 2)]
+    shown = [Device(DeviceId(f"d{number}"), (0,)) for number in range(MAX_REMOVED + 2)]
     source.scan = lambda: Scan(tuple(shown))
     clock = count(1000, 20)
     supply = HostSupply(GPU, source, context_of(Steering(), clock=lambda: float(next(clock))), SETTINGS)
-    await supply.look()
+    await supply.rescan()
     for _ in range(2):
         del shown[-1]
         for _ in range(6):
-            await supply.look()
+            await supply.rescan()
         assert await supply.allocate(allocation([f"d{len(shown)}"]))
     gone, shown[:] = list(shown), []
     for _ in range(6):
-        await supply.look()
+        await supply.rescan()
     assert await supply.allocate(allocation([gone[0].id, gone[-1].id]))
     with pytest.raises(PeerError, match="unknown device ids"):
-        await supply.allocate(allocation([f"d{MAX_GONE + 1}"]))
+        await supply.allocate(allocation([f"d{MAX_REMOVED + 1}"]))

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 
-SWARM_GAP_SECONDS = 0.2
+BURST_GAP_SECONDS = 0.2
 """File events come in bursts, as when a driver is bound. A burst has ended after this long without one."""
-LONGEST_SWARM_SECONDS = 2.0
+LONGEST_BURST_SECONDS = 2.0
 
 
 class ChangeWatch:
@@ -23,15 +23,15 @@ class ChangeWatch:
 
     def __init__(self, directories: DirectoryWatch) -> None:
         self._directories = directories
-        self._followed: frozenset[Path] = frozenset()
+        self._watched: frozenset[Path] = frozenset()
         self._changed = asyncio.Event()
 
     def follow(self, directories: Iterable[Path]) -> None:
         """Watch exactly these directories from now on."""
         wanted = frozenset(directories)
-        for directory in self._followed - wanted:
+        for directory in self._watched - wanted:
             self._directories.unfollow(directory, self._on_change)
-        self._followed = wanted
+        self._watched = wanted
         for directory in wanted:
             self._directories.follow(directory, self._on_change)
 
@@ -40,10 +40,10 @@ class ChangeWatch:
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_seconds):
                 await self._changed.wait()
-            async with asyncio.timeout(LONGEST_SWARM_SECONDS):
+            async with asyncio.timeout(LONGEST_BURST_SECONDS):
                 while self._changed.is_set():
                     self._changed.clear()
-                    await asyncio.sleep(SWARM_GAP_SECONDS)
+                    await asyncio.sleep(BURST_GAP_SECONDS)
 
     def _on_change(self, _name: str) -> None:
         self._changed.set()

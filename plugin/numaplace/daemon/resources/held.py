@@ -21,20 +21,20 @@ class HeldDevices:
     def __init__(self, resource: ResourceName, checkpoint: Checkpoint | None) -> None:
         self._resource = resource
         self._checkpoint = checkpoint
-        self._last: Ids = NO_IDS
+        self._last_listed: Ids = NO_IDS
 
     async def now(self, state: NodeState, *, known: Ids) -> Ids:
         """Return the ids that pods hold. Before the first List, all ``known`` ids count as held."""
-        seen, used = state.observation, state.in_use(self._resource)
-        if seen is not None and seen.pods and used is not None:
-            self._last = used
+        observation, used = state.observation, state.in_use(self._resource)
+        if observation is not None and observation.pods and used is not None:
+            self._last_listed = used
             return used
-        written = NO_IDS
+        in_checkpoint = NO_IDS
         if self._checkpoint is not None:
             with suppress(TimeoutError):
                 await self._checkpoint.refresh()
-            written = (self._checkpoint.devices or {}).get(self._resource, NO_IDS)
-        return self._last | written | (known if used is None else used)
+            in_checkpoint = (self._checkpoint.devices or {}).get(self._resource, NO_IDS)
+        return self._last_listed | in_checkpoint | (known if used is None else used)
 
 
 def held_device(resource: ResourceName, id_: DeviceId, state: NodeState) -> Device:

@@ -20,7 +20,7 @@ from numaplace.core.state.node_state import NodeState
 from numaplace.daemon.resources.change_watch import ChangeWatch
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.held import HeldDevices, held_device
-from numaplace.daemon.resources.host_look import HostLook, Look
+from numaplace.daemon.resources.host_scan import HostScanner, ScanResult
 from numaplace.daemon.resources.scan_log import ScanLog
 from numaplace.daemon.resources.supply import UNKNOWN_DEVICE, PutDevices, allocated_ids
 from numaplace.util.errors import PeerError
@@ -38,7 +38,7 @@ SETTLE_SECONDS = 2.0
 RETRY_SECONDS = 1.0
 """The time until the next scan after a failed or incomplete one. It doubles up to the usual interval."""
 
-MAX_GONE = 1024
+MAX_REMOVED = 1024
 """How many removed devices are remembered, because the kubelet may be about to allocate one of them."""
 
 _HARDWARE_ID = re.compile(rf"{PCI_ADDRESS.pattern}|GPU-.+")
@@ -60,20 +60,20 @@ class HostSupply:
         self._resource = resource
         self._context = context
         self._interval_seconds = settings.rescan_interval_seconds
-        self._host = HostLook(source, resource)
+        self._scanner = HostScanner(source, resource)
         self._changes = ChangeWatch(context.directories)
         self._log = ScanLog(resource, context.metrics, context.log)
         self._held = HeldDevices(resource, context.checkpoint)
         self._inventory = Inventory()
         self._never_seen: set[DeviceId] = set()
         """The devices that pods hold and that no scan has found. The inventory has placeholders for them."""
-        self._gone: dict[DeviceId, Device] = {}
+        self._removed: dict[DeviceId, Device] = {}
         """The removed devices, oldest first. Allocate still accepts them."""
-        self._looked = self._complete = False
-        self._settled: object = None
+        self._has_scanned = self._complete = False
+        self._stable_inputs: object = None
         """The inputs of the last scan, if processing the same inputs again would change nothing."""
         self._seen: Mapping[DeviceId, Device] = {}
-        self._hides_nothing: frozenset[str] = frozenset()
+        self._harmless_errors: frozenset[str] = frozenset()
         self._retry = Backoff(first_seconds=RETRY_SECONDS, longest_seconds=math.inf)
         self._put: PutDevices = lambda _: None
 
@@ -91,51 +91,51 @@ class HostSupply:
     async def run(self, put: PutDevices) -> None:
         """Scan at once, then after each interval or file event, and sooner after an error or a change."""
         self._put = put
-        await self._first_list()
+        await self._wait_for_first_list()
         try:
             while True:
-                await self.look()
+                await self.rescan()
                 await self._changes.wait(self._pause_seconds)
         finally:
             self._changes.follow(())
-            self._host.give_up()
+            self._scanner.cancel_scan()
 
-    async def look(self) -> None:
+    async def rescan(self) -> None:
         """Scan the host once, and update the devices. A failed read does not remove or change any."""
-        settled, self._settled, self._complete = self._settled, None, False
+        stable_inputs, self._stable_inputs, self._complete = self._stable_inputs, None, False
         try:
-            look = await self._host.take()
+            result = await self._scanner.scan_once()
         except TimeoutError:
-            self._hangs()
+            self._report_hang()
             return
         except Exception as exc:  # noqa: BLE001 - logged once, with its traceback
             self._log.crashed(exc)
-            look = Look(Scan(failed=True))
+            result = ScanResult(Scan(failed=True))
         else:
-            self._changes.follow(look.watch_paths)
-            self._log.looked(look)
+            self._changes.follow(result.watch_paths)
+            self._log.scanned(result)
         state = self._context.node_state.now
-        basis = (look, state.version, frozenset(self._context.external()))
-        if basis == settled:
-            self._settled, self._complete = basis, True
+        inputs = (result, state.version, frozenset(self._context.external()))
+        if inputs == stable_inputs:
+            self._stable_inputs, self._complete = inputs, True
             return
-        scan = look.scan.without(self._taken(state))
-        if self._hides(look.trouble, scan):
-            scan = self._new_only(scan)
+        scan = result.scan.without(self._owned_elsewhere(state))
+        if self._errors_may_hide_devices(result.trouble, scan):
+            scan = self._keep_known_add_new(scan)
         in_use = await self._held.now(state, known=frozenset(self._inventory.tracked))
-        scan = self._with_unseen(scan, state, in_use)
+        scan = self._with_placeholders(scan, state, in_use)
         change = self._inventory.update(
             scan, in_use=in_use, now_seconds=self._context.clock(), never_seen=frozenset(self._never_seen)
         )
-        self._take(change)
+        self._apply_change(change)
         self._never_seen &= change.inventory.tracked.keys()
-        self._complete = not (scan.failed or look.trouble)
+        self._complete = not (scan.failed or result.trouble)
         self._log.changed(scan, change, complete=self._complete)
         # While the List shows no pods, the result also depends on the kubelet's checkpoint, which is not part
-        # of ``basis``. So the next scan cannot be skipped.
+        # of ``inputs``. So the next scan cannot be skipped.
         listed = state.observation is not None and state.observation.pods
         if listed and self._complete and not (self._inventory.unsettled or self._never_seen):
-            self._settled = basis
+            self._stable_inputs = inputs
 
     @property
     def choose(self) -> None:
@@ -154,7 +154,7 @@ class HostSupply:
     async def pre_start(self, request: pb.PreStartContainerRequest) -> pb.PreStartContainerResponse:
         return pb.PreStartContainerResponse()
 
-    async def _first_list(self) -> None:
+    async def _wait_for_first_list(self) -> None:
         first_list = self._context.node_state.first_list
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_LIST_SECONDS):
@@ -171,7 +171,7 @@ class HostSupply:
         self._retry.reset()
         return usual
 
-    def _taken(self, state: NodeState) -> Mapping[DeviceId, str]:
+    def _owned_elsewhere(self, state: NodeState) -> Mapping[DeviceId, str]:
         """Return the devices that belong to other resources, each with a reason for the log.
 
         The kubelet identifies a device by resource name and id. If two resources offered the same hardware,
@@ -189,7 +189,7 @@ class HostSupply:
             **{key: f"held by a pod as {name}" for key, name in held if same_device(key, name)},
         }
 
-    def _hides(self, trouble: Collection[str], scan: Scan) -> bool:
+    def _errors_may_hide_devices(self, trouble: Collection[str], scan: Scan) -> bool:
         """Return whether the read errors in ``trouble`` may be why devices are missing or have changed.
 
         Errors that already occurred when the devices were last seen cannot be the cause. So a file that is
@@ -198,23 +198,23 @@ class HostSupply:
         if scan.failed:
             return False
         seen = {device.id: device for device in scan.devices}
-        if self._seen.items() <= seen.items() or self._hides_nothing.issuperset(trouble):
-            self._seen, self._hides_nothing = seen, frozenset(trouble)
+        if self._seen.items() <= seen.items() or self._harmless_errors.issuperset(trouble):
+            self._seen, self._harmless_errors = seen, frozenset(trouble)
             return False
         return bool(trouble)
 
-    def _with_unseen(self, scan: Scan, state: NodeState, in_use: Ids) -> Scan:
+    def _with_placeholders(self, scan: Scan, state: NodeState, in_use: Ids) -> Scan:
         """Add placeholders for the devices that pods hold and that no scan has found.
 
         Such a device may have been invisible on the host since the daemon started.
         """
         if scan.failed:
             return scan
-        shown = {device.id for device in scan.devices}
-        self._never_seen -= shown
+        scanned_ids = {device.id for device in scan.devices}
+        self._never_seen -= scanned_ids
         # A device that the scan excludes permanently belongs to another resource, or to none.
         others = {one.id for one in scan.left_out if not one.passing}
-        known = self._inventory.tracked.keys() | shown | others
+        known = self._inventory.tracked.keys() | scanned_ids | others
         unseen = tuple(
             held_device(self._resource, id_, state)
             for id_ in sorted(in_use - known)
@@ -223,30 +223,30 @@ class HostSupply:
         self._never_seen.update(device.id for device in unseen)
         return replace(scan, devices=(*scan.devices, *unseen)) if unseen else scan
 
-    def _new_only(self, scan: Scan) -> Scan:
+    def _keep_known_add_new(self, scan: Scan) -> Scan:
         """Return the known devices unchanged, plus the scan's new ones; a failed scan if none is new."""
         known = self._inventory.tracked
         new = tuple(device for device in scan.devices if device.id not in known)
         return replace(scan, devices=(*self._inventory.devices, *new)) if new else Scan(failed=True)
 
-    def _hangs(self) -> None:
+    def _report_hang(self) -> None:
         self._log.hangs(self._inventory.devices)
-        if not self._looked:
+        if not self._has_scanned:
             # Release the devices of this resource's previous source, so that other resources can offer them.
             self._context.node_state.set_devices(self._resource, ())
 
-    def _take(self, change: InventoryChange) -> None:
+    def _apply_change(self, change: InventoryChange) -> None:
         before, self._inventory = self._inventory, change.inventory
-        # A placeholder has no device nodes or mounts, so it must not replace the scanned device in ``_gone``.
+        # A placeholder has no device nodes or mounts, so it must not replace a scanned device.
         for device_id in change.added:
             if device_id not in self._never_seen:
-                self._gone.pop(device_id, None)
+                self._removed.pop(device_id, None)
         for device_id in change.removed:
             if device_id not in self._never_seen:
-                self._gone[device_id] = before.tracked[device_id].device
-        while len(self._gone) > max(MAX_GONE, len(change.removed)):
-            del self._gone[next(iter(self._gone))]
-        first, self._looked = not self._looked, True
+                self._removed[device_id] = before.tracked[device_id].device
+        while len(self._removed) > max(MAX_REMOVED, len(change.removed)):
+            del self._removed[next(iter(self._removed))]
+        first, self._has_scanned = not self._has_scanned, True
         if first or change.changed:
             # The first result is published even if it is empty, to replace the devices of this resource's
             # previous source.
@@ -255,4 +255,4 @@ class HostSupply:
     def _find(self, device_id: DeviceId) -> Device | None:
         # With a placeholder, the container would start without the device.
         tracked = None if device_id in self._never_seen else self._inventory.tracked.get(device_id)
-        return tracked.device if tracked else self._gone.get(device_id)
+        return tracked.device if tracked else self._removed.get(device_id)

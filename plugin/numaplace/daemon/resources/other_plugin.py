@@ -21,7 +21,7 @@ from numaplace.core.model.podresources import Allocatable
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 
-ANSWER_SECONDS = 1.0
+RESPONSE_SECONDS = 1.0
 """The timeout of GetAllocatableResources. After it, no other plugin is known, so numaplace registers."""
 
 CERTAIN_SECONDS = 1.0
@@ -62,7 +62,7 @@ class OtherPlugins:
         self.clock = clock
         self._capacity = capacity
         self._watch = watch
-        self._question: asyncio.Task[Allocatable | None] | None = None
+        self._pending_call: asyncio.Task[Allocatable | None] | None = None
 
     @property
     def kubelet(self) -> SocketIdentity | None:
@@ -78,20 +78,22 @@ class OtherPlugins:
 
     async def serve(self, resource: ResourceName) -> bool | None:
         """Return whether a plugin other than numaplace serves the resource, or ``None`` if unknown."""
-        if self._question is None or self._question.done():
-            self._question = asyncio.create_task(self._ask())
-        allocatable = await asyncio.shield(self._question)
+        if self._pending_call is None or self._pending_call.done():
+            self._pending_call = asyncio.create_task(self._fetch_allocatable())
+        allocatable = await asyncio.shield(self._pending_call)
         if allocatable is None:
             return None
-        return any(one.resource == resource for one in allocatable.devices) and not self._numaplace(resource)
+        return any(one.resource == resource for one in allocatable.devices) and not self._numaplace_listens(
+            resource
+        )
 
-    async def _ask(self) -> Allocatable | None:
+    async def _fetch_allocatable(self) -> Allocatable | None:
         try:
-            return await self._capacity.live_allocatable(timeout_seconds=ANSWER_SECONDS)
+            return await self._capacity.live_allocatable(timeout_seconds=RESPONSE_SECONDS)
         except PeerError:
             return None
 
-    def _numaplace(self, resource: ResourceName) -> bool:
+    def _numaplace_listens(self, resource: ResourceName) -> bool:
         """Return whether another numaplace daemon listens for the resource. This daemon then takes over."""
         return some_listener(self._watch.directory, f"{socket_prefix(resource)}*.sock")
 

@@ -32,7 +32,7 @@ from numaplace.util.trouble_log import TroubleLog
 if TYPE_CHECKING:
     from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 
-TURN_SECONDS = 5.0
+ORDER_WAIT_SECONDS = 5.0
 """The longest wait for other resources, before the first scan and before registering.
 
 With this limit, a driver that hangs blocks only its own resource.
@@ -65,7 +65,7 @@ class RunningResource:
         self._service = service
         self._watch = watch
         self._supply = supply
-        self._after = _before_in_turn(supply, after)
+        self._after = _scanning_earlier(supply, after)
         self._on_accepted = context.on_accepted
         self._before_first = context.before_first
         self._kubelet = context.kubelet
@@ -77,20 +77,20 @@ class RunningResource:
         self._registrar = Registrar(
             service,
             watch,
-            on_registered=self._registered,
-            on_error=self._caught,
+            on_registered=self._on_registered,
+            on_error=self._on_rpc_error,
             before_first=self._until_ready,
         )
         self._in_front: FrontRegistration | None = None
         self._was_in_front = self._retired = False
-        self._looked = asyncio.Event()
-        self._shown = asyncio.Event()
+        self._devices_known = asyncio.Event()
+        self._published = asyncio.Event()
         self._offered = False
         self._front: Front | None = None
         self._offer_changed = Signal()
         self._before: Sequence[RunningResource] = ()
-        self._scan: asyncio.Task[None] | None = None
-        self._registration: asyncio.Task[None] | None = None
+        self._supply_task: asyncio.Task[None] | None = None
+        self._registration_task: asyncio.Task[None] | None = None
 
     @property
     def service(self) -> ResourceService:
@@ -159,19 +159,19 @@ class RunningResource:
         those devices may have moved to this resource.
         """
         self._before = before
-        self._scan = self._supervised("rescan", self._look)
-        self._registration = self._supervised("registration", self._register)
+        self._supply_task = self._supervised("rescan", self._follow_supply)
+        self._registration_task = self._supervised("registration", self._register)
 
     async def change_supply(self, supply: Supply, *, after: Sequence[RunningResource]) -> None:
         """Switch to another supply. The old list stays published until the new supply reports devices."""
-        await _end(self._scan)
+        await _end(self._supply_task)
         if self._front is not None and supply.front is not self._front:
             self._front.end("the configuration has changed")
         self._supply = supply
-        self._after = _before_in_turn(supply, after)
-        self._looked.clear()
-        self._shown.clear()
-        self._scan = self._supervised("rescan", self._look)
+        self._after = _scanning_earlier(supply, after)
+        self._devices_known.clear()
+        self._published.clear()
+        self._supply_task = self._supervised("rescan", self._follow_supply)
 
     async def idle(self, timeout_seconds: float) -> None:
         """Return when no call of the kubelet is in flight, or after ``timeout_seconds``."""
@@ -184,11 +184,11 @@ class RunningResource:
         """
         self._retired = True
         self._registrar.retire()
-        await _end(self._scan)
+        await _end(self._supply_task)
 
     async def stop(self) -> None:
         """End the streams without an empty list and remove the socket."""
-        await _end(self._scan, self._registration)
+        await _end(self._supply_task, self._registration_task)
 
     def _supervised(self, task: str, run: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
         resource = self._service.resource
@@ -197,9 +197,9 @@ class RunningResource:
             name=f"{task} {resource}",
         )
 
-    async def _look(self) -> None:
-        if not self._looked.is_set():
-            await self._turn()
+    async def _follow_supply(self) -> None:
+        if not self._devices_known.is_set():
+            await self._wait_for_earlier_scans()
             self._after = ()
         await self._supply.run(self._put)
 
@@ -212,26 +212,26 @@ class RunningResource:
             self._service.put(devices)
         self._offered, self._front = devices is not None, self._supply.front
         self._offer_changed.notify()
-        self._looked.set()
+        self._devices_known.set()
         if self._endpoint.registered:
-            self._shown.set()
+            self._published.set()
 
-    async def _turn(self) -> None:
+    async def _wait_for_earlier_scans(self) -> None:
         with suppress(TimeoutError):
-            async with asyncio.timeout(TURN_SECONDS):
+            async with asyncio.timeout(ORDER_WAIT_SECONDS):
                 for earlier in self._after:
-                    await earlier._looked.wait()  # noqa: SLF001 - the same class
+                    await earlier._devices_known.wait()  # noqa: SLF001 - the same class
 
-    async def shown(self) -> None:
+    async def wait_until_published(self) -> None:
         """Return once the current devices are published to the kubelet, or another plugin serves them."""
-        await self._shown.wait()
+        await self._published.wait()
 
     async def _register(self) -> None:
-        await self._looked.wait()
+        await self._devices_known.wait()
         with suppress(TimeoutError):
-            async with asyncio.timeout(TURN_SECONDS):
-                for one in self._before:
-                    await one.shown()
+            async with asyncio.timeout(ORDER_WAIT_SECONDS):
+                for earlier in self._before:
+                    await earlier.wait_until_published()
         self._before = ()
         while True:
             await self._offer_changed.until(
@@ -273,7 +273,7 @@ class RunningResource:
             return
         self._was_in_front = True
         self._in_front = FrontRegistration(
-            front, self._service, self._watch, on_registered=self._registered, on_error=self._caught
+            front, self._service, self._watch, on_registered=self._on_registered, on_error=self._on_rpc_error
         )
         try:
             await to_the_end(self._in_front.run())
@@ -325,18 +325,18 @@ class RunningResource:
         resource, elsewhere = self._service.resource, self.served_elsewhere
         self._service.served_elsewhere(elsewhere=elsewhere)
         if elsewhere:
-            self._shown.set()
+            self._published.set()
             self._log.warning(
                 "another device plugin serves this resource; numaplace waits until that one has gone",
                 resource=resource,
                 advice="remove the other plugin from this node, or give one of the two another resource name",
             )
 
-    def _registered(self, resource: ResourceName, accepted: bool, detail: str) -> None:  # noqa: FBT001
+    def _on_registered(self, resource: ResourceName, accepted: bool, detail: str) -> None:  # noqa: FBT001
         result = RegistrationResult.ACCEPTED if accepted else RegistrationResult.FAILED
         self._metrics.registration(resource, result=result)
         if accepted:
-            self._shown.set()
+            self._published.set()
             self._rival.registered()
             self._refused.ended()
             self._log.info("registered", resource=resource, endpoint=detail)
@@ -347,19 +347,19 @@ class RunningResource:
             # Failures that differ only in the random part of the socket's name are logged once.
             self._refused.happened(_SOCKET_TOKEN.sub("", detail), resource=resource, reason=detail)
 
-    def _caught(self, rpc: str, error: Exception) -> None:
+    def _on_rpc_error(self, rpc: str, error: Exception) -> None:
         self._log.error("rpc failed", exc=None if isinstance(error, PeerError) else error,
                         resource=self._service.resource, rpc=rpc, reason=str(error))  # fmt: skip
         if rpc == _PREFERRED:
             self._metrics.fell_back(
                 self._service.resource,
                 strategy=self._service.settings.options.strategy,
-                reason=_reason(error),
+                reason=_fallback_reason(error),
                 duration_seconds=0.0,
             )
 
 
-def _before_in_turn(supply: Supply, after: Sequence[RunningResource]) -> Sequence[RunningResource]:
+def _scanning_earlier(supply: Supply, after: Sequence[RunningResource]) -> Sequence[RunningResource]:
     """Return the resources whose first scans this supply waits for. Only scans of the host are ordered."""
     return () if supply.external else tuple(one for one in after if not one.supply.external)
 
@@ -368,7 +368,7 @@ async def _end(*tasks: asyncio.Task[None] | None) -> None:
     await end_tasks([task for task in tasks if task is not None])
 
 
-def _reason(error: Exception) -> FallbackReason:
+def _fallback_reason(error: Exception) -> FallbackReason:
     match error:
         case PeerError(code="INVALID_ARGUMENT"):
             return FallbackReason.INVALID_REQUEST

@@ -9,7 +9,7 @@ from numaplace.adapters.host.inventory import InventoryChange
 from numaplace.adapters.host.scan import LeftOut, Scan
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
-from numaplace.daemon.resources.host_look import Look
+from numaplace.daemon.resources.host_scan import ScanResult
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
 from numaplace.util.trouble_log import TroubleLog
@@ -38,11 +38,11 @@ class ScanLog:
         self._metrics.set_scan(self._resource, left_out=len(self._logged), matched_nothing=False, failed=True)
         self._set_devices(devices)
 
-    def looked(self, look: Look) -> None:
+    def scanned(self, result: ScanResult) -> None:
         self._hang.ended(resource=self._resource)
         self._crash.ended()
-        if look.trouble:
-            self._incomplete.happened(resource=self._resource, reason=look.trouble[0])
+        if result.trouble:
+            self._incomplete.happened(resource=self._resource, reason=result.trouble[0])
         else:
             self._incomplete.ended(resource=self._resource)
 

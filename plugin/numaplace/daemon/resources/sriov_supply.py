@@ -51,9 +51,9 @@ class SriovSupply(HostSupply):
             clock=time.monotonic,
         )
 
-    async def look(self) -> None:
+    async def rescan(self) -> None:
         """Scan the host, remove the files of devices that have gone, and check the directory."""
-        await super().look()
+        await super().rescan()
         in_use = self._context.node_state.now.in_use(self._resource)
         if self._complete and in_use is not None:
             ids = in_use.union(self._inventory.tracked)

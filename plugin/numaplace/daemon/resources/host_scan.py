@@ -11,7 +11,7 @@ from numaplace.adapters.host.scan import Scan, Source
 from numaplace.core.model.names import ResourceName
 from numaplace.util.threads import in_thread
 
-LOOK_LIMIT_SECONDS = 30.0
+SCAN_LIMIT_SECONDS = 30.0
 """A scan normally takes milliseconds. After this time it counts as failed.
 
 Its thread keeps running, and the next attempt waits for the same result instead of starting another scan.
@@ -19,7 +19,7 @@ Its thread keeps running, and the next attempt waits for the same result instead
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class ScanResult:
     """The result of a scan.
 
     ``trouble`` describes each read that failed although the file may exist, for example for lack of file
@@ -32,7 +32,7 @@ class Look:
     trouble: tuple[str, ...] = ()
 
 
-class HostLook:
+class HostScanner:
     """Scans the host on request, and never runs two scans at once.
 
     Once two consecutive scans have the same result, later ones only repeat the same file reads, until a read
@@ -42,27 +42,27 @@ class HostLook:
     def __init__(self, source: Source, resource: ResourceName) -> None:
         self._source = source
         self._thread = f"look {resource}"
-        self._running: asyncio.Future[Look] | None = None
-        self._last: Look | None = None
+        self._running: asyncio.Future[ScanResult] | None = None
+        self._last: ScanResult | None = None
         self._reads: Reads | None = None
 
-    async def take(self) -> Look:
+    async def scan_once(self) -> ScanResult:
         """Return the result of a scan. Raises ``TimeoutError``, or any exception of the source."""
         if self._running is None:
-            self._running = in_thread(self._look, name=self._thread)
+            self._running = in_thread(self._scan_in_thread, name=self._thread)
         running = self._running
-        await asyncio.wait({running}, timeout=LOOK_LIMIT_SECONDS)
+        await asyncio.wait({running}, timeout=SCAN_LIMIT_SECONDS)
         if not running.done():
             raise TimeoutError
         self._running = None
         return running.result()
 
-    def give_up(self) -> None:
+    def cancel_scan(self) -> None:
         if self._running is not None:
             self._running.cancel()
             self._running = None
 
-    def _look(self) -> Look:
+    def _scan_in_thread(self) -> ScanResult:
         if self._reads is not None:
             with noting_trouble() as trouble:
                 if self._last is not None and self._reads.unchanged() and not trouble:
@@ -71,10 +71,10 @@ class HostLook:
             # Two new scans must agree before their reads are reused.
             self._last = self._reads = None
         with noting_trouble() as trouble, noting_reads() as reads:
-            look = Look(self._source.scan(), self._source.watch_paths, tuple(trouble))
+            result = ScanResult(self._source.scan(), self._source.watch_paths, tuple(trouble))
         # Reads are reused only after a clean scan: after a warning, a source may retry a file that has not
         # changed.
-        if look == self._last and not (look.trouble or look.scan.failed or look.scan.warnings):
+        if result == self._last and not (result.trouble or result.scan.failed or result.scan.warnings):
             self._reads = reads
-        self._last = look
-        return look
+        self._last = result
+        return result

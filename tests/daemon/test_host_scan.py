@@ -7,7 +7,7 @@ from doubles.host import FakeHost
 from numaplace.adapters.host.source import make_source
 from numaplace.adapters.host.spec import GpuSpec, SriovSelectors, SriovSpec
 from numaplace.core.model.names import ResourceName
-from numaplace.daemon.resources.host_look import HostLook
+from numaplace.daemon.resources.host_scan import HostScanner
 
 RESOURCE = ResourceName("example.com/device")
 PF, GPU = "0000:3b:00.0", "0000:17:00.0"
@@ -33,19 +33,19 @@ CHANGES = {
 
 
 @pytest.mark.parametrize(("spec", "change"), CHANGES.values(), ids=CHANGES)
-async def test_the_next_look_shows_a_change(tmp_path, spec, change):
+async def test_the_next_scan_shows_a_change(tmp_path, spec, change):
     host = FakeHost(tmp_path)
     for node in (0, 1):
         host.numa_node(node, cpus=str(node), memory_bytes=1 << 30)
     host.pf(PF, "ens1f0", vfs=2, numa=1)
     uuid = host.gpu("nvidia", GPU, numa=1)
-    looks = HostLook(make_source(spec, resource=RESOURCE, roots=host.roots), RESOURCE)
-    await looks.take()
-    settled = await looks.take()
-    assert await looks.take() is settled
+    scanner = HostScanner(make_source(spec, resource=RESOURCE, roots=host.roots), RESOURCE)
+    await scanner.scan_once()
+    settled = await scanner.scan_once()
+    assert await scanner.scan_once() is settled
 
     change(host, uuid)
 
-    changed = (await looks.take()).scan
+    changed = (await scanner.scan_once()).scan
     assert changed != settled.scan
     assert changed == make_source(spec, resource=RESOURCE, roots=host.roots).scan()
