@@ -100,7 +100,11 @@ class DrawnNode(VendorServer):
         served = self.relay.served
         view = served.node.services.view()
         is_classified = all(name in view.located and view.located[name].is_final for name in self.pools)
-        return is_classified and view.kubelet_minor and not served.node.features[RELAY]._bridges._unknown()
+        return (
+            is_classified
+            and view.kubelet_minor
+            and not served.node.features[RELAY]._bridges._gpus_with_unknown_bridges()
+        )
 
     async def _rest(self) -> None:
         """Let the daemon see the node unchanged for some seconds."""

@@ -147,7 +147,7 @@ async def test_going_back_to_the_kubelet_leaves_all_devices_healthy(relay, vendo
         # It lists once only, so that no later list of its own hides one of the relay.
         direct = await in_kubelet_directory(relay, replace(vendor, list_every_seconds=None))
         await soon(lambda: direct.registered and direct.service.lists_sent)
-        resource.look_again()
+        resource.retry_connecting()
 
         def serves_alone():
             return endpoints(relay) == [direct.endpoint]

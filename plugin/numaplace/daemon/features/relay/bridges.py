@@ -51,13 +51,17 @@ class BridgeLearner:
             "pods with one GPU may break up bridged pairs. Check the links with nvidia-smi topo -m. "
             f"To try again, delete {self._record} and restart the daemon"
         )
-        return [VendorWarning(name, _TROUBLE, detail) for name in self._unknown() if self._has_failed]
+        return [
+            VendorWarning(name, _TROUBLE, detail)
+            for name in self._gpus_with_unknown_bridges()
+            if self._has_failed
+        ]
 
     async def run(self) -> None:
         self._has_failed |= await in_thread(lambda: os.path.lexists(self._record), name="bridges")
         while not self._has_failed:
             self._listed.clear()
-            if not (unknown := self._unknown()):
+            if not (unknown := self._gpus_with_unknown_bridges()):
                 await self._listed.wait()
                 continue
             name = min(unknown)
@@ -66,7 +70,7 @@ class BridgeLearner:
             except PeerError as error:
                 await self._give_up(name, error)
 
-    def _unknown(self) -> dict[ResourceName, list[Gpus]]:
+    def _gpus_with_unknown_bridges(self) -> dict[ResourceName, list[Gpus]]:
         """Return the GPUs whose bridges are unknown, for each resource whose plugin is available."""
         resources, state = self._services.resources, self._services.state.now
         found = {
@@ -82,11 +86,11 @@ class BridgeLearner:
 
     async def _learn(self, name: ResourceName, gpus: Gpus) -> None:
         """Learn the bridges among the GPUs. Stop early if the plugin or one of the GPUs disappears."""
-        questions = learn_bridges(name, gpus)
-        call = next(questions)
+        learner = learn_bridges(name, gpus)
+        call = next(learner)
         try:
             while (response := await self._call_when_idle(call, gpus)) is not None:
-                call = questions.send(response)
+                call = learner.send(response)
         except StopIteration as done:
             bridges: list[Ids] = done.value
             self._services.state.learned_bridges(name, gpus, bridges)
@@ -98,7 +102,7 @@ class BridgeLearner:
         name = call.resource
         while True:
             is_idle = await self._is_idle(name)
-            if gpus not in self._unknown().get(name, ()):
+            if gpus not in self._gpus_with_unknown_bridges().get(name, ()):
                 return None
             if is_idle and (choose := self._services.resources[name].service.choose):
                 response = await choose(call.available, call.must_include, call.size)

@@ -21,9 +21,9 @@ class Grace:
         self._until = -math.inf
         self._admissions_until: float | None = None
 
-    def begin(self, now_seconds: float, *, was_there_seconds: float) -> None:
-        """Start the grace period. The plugin had been connected for ``was_there_seconds``."""
-        if was_there_seconds >= self._times.stable:
+    def begin(self, now_seconds: float, *, connected_seconds: float) -> None:
+        """Start the grace period. The plugin had been connected for ``connected_seconds``."""
+        if connected_seconds >= self._times.stable:
             self._budget = self._times.grace
         self._until = now_seconds + self._budget
         self._admissions_until = None

@@ -41,12 +41,12 @@ class ParkedRegistrations:
     def has(self, resource: ResourceName) -> bool:
         return any(name == resource for name, _ in self._parked)
 
-    def add(self, one: Parked) -> bool:
+    def add(self, registration: Parked) -> bool:
         """Add a registration; return whether it is new or its reason has changed."""
-        key = one.resource, one.socket
+        key = registration.resource, registration.socket
         former = self._parked.get(key)
-        self._parked.put(key, one)
-        return former is None or former.reason != one.reason
+        self._parked.put(key, registration)
+        return former is None or former.reason != registration.reason
 
     def take_all(self) -> tuple[Parked, ...]:
         """Remove and return all registrations, so that they can be checked against a new configuration."""

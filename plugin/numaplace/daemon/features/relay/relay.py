@@ -173,7 +173,7 @@ class Relay:
             self._add(name)
         self._on_names()
         for one in self._parked.take_all():
-            self._consider(one.resource, one.socket, one.options)
+            self._accept_or_park(one.resource, one.socket, one.options)
         self.attacher.wake()
         if len({(one.listens, one.directory, one.kubelet_directory) for one in (former, rules)}) > 1:
             await self._stop_listening(former.directory)
@@ -196,12 +196,12 @@ class Relay:
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         """Serve plugins. Those that the previous daemon was connected to are connected first."""
-        known = await self._recall() if self._rules.listens else ()
+        known = await self._restore_saved_plugins() if self._rules.listens else ()
         self._tasks = {}
         for resource in self._resources.values():
             self._start(resource)
         self._listen(after=known)
-        remembering = self._supervised("relay-memory", self._remember)
+        remembering = self._supervised("relay-memory", self._save_plugins)
         attaching = self._supervised("relay-attach", self.attacher.run)
         try:
             yield
@@ -212,42 +212,42 @@ class Relay:
     def _listen(self, *, after: Collection[RelayedResource]) -> None:
         if not self._rules.listens:
             return
-        directory, kubelets, context = self.directory, self._rules.kubelet_directory, self._context
-        server = self._server = self._registration(directory, sockets=directory)
-        at_kubelet = self._registration(kubelets / OWN_FOLDER, sockets=kubelets)
+        directory, kubelet_directory, context = self.directory, self._rules.kubelet_directory, self._context
+        server = self._server = self._registration_server(directory, sockets=directory)
+        at_kubelet = self._registration_server(kubelet_directory / OWN_FOLDER, sockets=kubelet_directory)
         registry = RegistryWatch(
             directory.parent / REGISTRY_FOLDER,
             context.directories,
-            on_plugin=lambda found: self._consider(
+            on_plugin=lambda found: self._accept_or_park(
                 ResourceName(found.resource), found.endpoint, pb.DevicePluginOptions()
             ),
             on_trouble=self._report.registry_trouble,
             clock=context.clock,
         )
-        context.directories.follow(directory, self._look_again)
+        context.directories.follow(directory, self._on_directory_change)
         self._listeners = [
             self._supervised("relay-registration", lambda: self._serve(server, after=after)),
             self._supervised("relay-registration-at-kubelet", lambda: self._serve(at_kubelet, after=after)),
             self._supervised("relay-registry", registry.run),
-            self._supervised("relay-forgotten", self._remove_forgotten),
+            self._supervised("relay-forgotten", self._remove_unregistered_sockets),
         ]
         # For a plugin that is redirected twice: by the variable KUBELET_SOCKET, and by its hostPath.
         if has_room_for_sockets(directory / OWN_FOLDER):
-            both = self._registration(directory / OWN_FOLDER, sockets=directory)
+            both = self._registration_server(directory / OWN_FOLDER, sockets=directory)
             task = self._supervised("relay-registration-by-variable", lambda: self._serve(both, after=after))
             self._listeners.append(task)
 
     async def _stop_listening(self, directory: Path) -> None:
-        self._context.directories.unfollow(directory, self._look_again)
+        self._context.directories.unfollow(directory, self._on_directory_change)
         await end_tasks(self._listeners)
 
     @property
     def _memory(self) -> VendorMemory:
-        rules, above = self._rules, self.directory.parent
+        rules, parent = self._rules, self.directory.parent
         directories = {rules.directory, rules.kubelet_directory}
-        return VendorMemory(above / MEMORY_FILE, directories, above / REGISTRY_FOLDER, rules.procfs)
+        return VendorMemory(parent / MEMORY_FILE, directories, parent / REGISTRY_FOLDER, rules.procfs)
 
-    async def _recall(self) -> Sequence[RelayedResource]:
+    async def _restore_saved_plugins(self) -> Sequence[RelayedResource]:
         """Restore the plugins that the previous daemon saved, and return their resources."""
         memory, limit_seconds = self._memory, self._context.times.recall
         read = partial(memory.read, known_nodes=self._context.known_nodes())
@@ -284,7 +284,7 @@ class Relay:
                 await asyncio.gather(*(one.tried.wait() for one in after))
         await server.run()
 
-    async def _remove_forgotten(self) -> None:
+    async def _remove_unregistered_sockets(self) -> None:
         """Remove the sockets of plugins that have not registered since the relay started.
 
         Such a plugin assumes that it is still registered, and registers again when its socket disappears. A
@@ -311,25 +311,25 @@ class Relay:
             path for path in found if path.name != KUBELET_SOCKET and not path.name.startswith(OWN_PREFIX)
         ]
 
-    def _registration(self, folder: Path, *, sockets: Path) -> RegistrationServer:
-        """Return a server in ``folder`` for plugins that have their own sockets in ``sockets``."""
+    def _registration_server(self, directory: Path, *, sockets: Path) -> RegistrationServer:
+        """Return a server in ``directory`` for plugins that have their own sockets in ``sockets``."""
 
         def registered(registration: VendorRegistration) -> None:
-            self._consider(registration.resource, sockets / registration.endpoint, registration.options)
+            self._accept_or_park(registration.resource, sockets / registration.endpoint, registration.options)
 
         return RegistrationServer(
-            folder,
+            directory,
             self._context.directories,
             on_register=registered,
             on_refused=self._report.refused,
             on_flood=self._report.floods,
             on_lost=lambda: self._context.log.warning(
-                "another process now serves the vendor plugins", directory=str(folder)
+                "another process now serves the vendor plugins", directory=str(directory)
             ),
             clock=self._context.clock,
         )
 
-    def _consider(self, name: ResourceName, socket: Path, options: pb.DevicePluginOptions) -> None:
+    def _accept_or_park(self, name: ResourceName, socket: Path, options: pb.DevicePluginOptions) -> None:
         """Pass a registration to its resource, or park it if the resource is not allowed."""
         reason = self._rules.refusal(name)
         if not reason and not self._has_room(name):
@@ -364,7 +364,7 @@ class Relay:
             refused=lambda reason: report.list_refused(name, reason),
             repaired=lambda repairs: report.list_repaired(name, repairs),
         )
-        resource = RelayedResource(name, vendors, report, on_memorable=self._memory_due.set)
+        resource = RelayedResource(name, vendors, report, on_saved_state_change=self._memory_due.set)
         self._resources[name] = resource
         if self._tasks is not None:
             self._start(resource)
@@ -374,11 +374,11 @@ class Relay:
         assert self._tasks is not None  # noqa: S101 - called while running
         self._tasks[resource.name] = self._supervised("relay-vendor", resource.run, resource=resource.name)
 
-    def _look_again(self, _name: str) -> None:
+    def _on_directory_change(self, _name: str) -> None:
         for resource in self._resources.values():
-            resource.look_again()
+            resource.retry_connecting()
 
-    async def _remember(self) -> None:
+    async def _save_plugins(self) -> None:
         """Save the connected plugins in ``relay.json``, shortly after each change."""
         while True:
             await self._memory_due.wait()

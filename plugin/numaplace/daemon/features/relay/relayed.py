@@ -25,7 +25,7 @@ from numaplace.daemon.features.relay.vendor import Call, Vendor, VendorContext
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 
-FLEETING_SECONDS = 1.0
+SHORT_STREAM_SECONDS = 1.0
 """If a stream ends sooner than this, the next connection waits for a back-off."""
 
 _T = TypeVar("_T")
@@ -48,7 +48,7 @@ class RelayedResource:
         context: VendorContext,
         report: RelayReport,
         *,
-        on_memorable: Callable[[], None],
+        on_saved_state_change: Callable[[], None],
     ) -> None:
         self.name = name
         self.changed = Signal()
@@ -59,20 +59,20 @@ class RelayedResource:
         """A plugin that has registered with the kubelet instead. While set, it supplies the resource."""
         self._report = report
         self._context = context
-        self._on_memorable = on_memorable
+        self._on_saved_state_change = on_saved_state_change
         self._clock = context.clock
         self._times = context.times
         self._candidates = Candidates()
         self._current: Vendor | None = None
-        self._unheard: list[Vendor] = []
+        self._replaced: list[Vendor] = []
         """Replaced processes, whose streams stay open and are ignored."""
-        self._known: tuple[Device, ...] | None = None
-        self._before: Remembered | None = None
+        self._last_devices: tuple[Device, ...] | None = None
+        self._restored: Remembered | None = None
         self._grace = Grace(context.times)
         self._grace_over: asyncio.TimerHandle | None = None
         self._away_at: float | None = None
         self._refusal = ""
-        self._sought = asyncio.Event()
+        self._connect_due = asyncio.Event()
         self._connecting = False
         self._allowed = True
         self._registered_at = context.clock()
@@ -80,7 +80,7 @@ class RelayedResource:
     @property
     def options(self) -> pb.DevicePluginOptions:
         """The options of the current plugin, or of the last one that was connected."""
-        known = self._current or self._before
+        known = self._current or self._restored
         return pb.DevicePluginOptions() if known is None else known.options
 
     @property
@@ -107,9 +107,9 @@ class RelayedResource:
 
         All are unhealthy if the plugin hangs, or its grace period is over.
         """
-        if self._known is None or self._serves or self._in_grace:
-            return self._known
-        return tuple(replace(device, healthy=False) for device in self._known)
+        if self._last_devices is None or self._serves or self._in_grace:
+            return self._last_devices
+        return tuple(replace(device, healthy=False) for device in self._last_devices)
 
     @property
     def connected(self) -> bool:
@@ -142,7 +142,7 @@ class RelayedResource:
         since = max(self._registered_at, self._away_at or -math.inf)
         if self._clock() - since < self._times.expiry:
             return False
-        return all(foreign_listener(candidate.socket) for candidate in self._wanted())
+        return all(foreign_listener(candidate.socket) for candidate in self._candidates_to_dial())
 
     @property
     def call_seconds(self) -> float:
@@ -188,7 +188,7 @@ class RelayedResource:
             new = self._candidates.at(socket) is None
             self._report.parked(self.name, socket.name, STANDBY, new=new)
         self._candidates.add(Candidate(socket, options, identity, self._clock(), shared=shared))
-        self._sought.set()
+        self._connect_due.set()
 
     def attach(self, plugin: AttachedPlugin | None) -> None:
         """Supply the resource from an attached plugin, or stop doing so if ``plugin`` is ``None``.
@@ -196,7 +196,7 @@ class RelayedResource:
         Attaching discards the state of an earlier plugin that had registered with numaplace.
         """
         if plugin is not None:
-            self._current = self._known = self._before = self._away_at = None
+            self._current = self._last_devices = self._restored = self._away_at = None
             self._refusal = ""
             self._candidates.keep(lambda one: one.untried or not foreign_listener(one.socket))
         self.attached, self._registered_at = plugin, self._clock()
@@ -208,10 +208,10 @@ class RelayedResource:
             before.socket, before.options, before.identity, self._clock(), before.devices, shared=shared
         )
         self._candidates.add(known)
-        self._before = before
+        self._restored = before
         if before.devices:
-            self._known, self._refusal = before.devices, "not connected since numaplace started"
-            self._begin_outage(was_there_seconds=math.inf)
+            self._last_devices, self._refusal = before.devices, "not connected since numaplace started"
+            self._begin_outage(connected_seconds=math.inf)
 
     def to_remember(self) -> Remembered | None:
         """Return the plugin to save for the next daemon, if one serves or is within its grace period."""
@@ -219,31 +219,33 @@ class RelayedResource:
         if not (self._serves or self._in_grace):
             return None
         if current is None:
-            return self._before
-        return Remembered(self.name, current.socket, current.options, self._known or (), current.identity)
+            return self._restored
+        return Remembered(
+            self.name, current.socket, current.options, self._last_devices or (), current.identity
+        )
 
     def allow(self, *, allowed: bool) -> None:
         """Set whether the configuration allows the resource. If not, no new connection is opened."""
         self._allowed = allowed
         if allowed and self._current is not None and self.connected:
             self._report.connected(self.name, self._current, away_seconds=None)
-        self._sought.set()
+        self._connect_due.set()
 
-    def look_again(self) -> None:
+    def retry_connecting(self) -> None:
         """Retry connecting if no plugin serves, because the directory of the sockets has changed."""
         if not self._serves:
-            self._sought.set()
+            self._connect_due.set()
 
     async def run(self) -> None:
         """Keep a plugin connected, until cancelled."""
         backoff = Backoff(first_seconds=self._times.first_retry, longest_seconds=self._times.longest_retry)
         try:
             while True:
-                self._sought.clear()
-                candidates = self._wanted()
-                if candidates and self._fleeting and not any(one.untried for one in candidates):
+                self._connect_due.clear()
+                candidates = self._candidates_to_dial()
+                if candidates and self._last_stream_was_short and not any(one.untried for one in candidates):
                     await self._pause(backoff.pause())
-                    candidates = self._wanted()
+                    candidates = self._candidates_to_dial()
                 connected = await self._connect_one_of(candidates)
                 if not self.tried.is_set():
                     self.tried.set()
@@ -252,19 +254,19 @@ class RelayedResource:
                     continue
                 if self._serves:
                     backoff.reset()
-                    await self._sought.wait()
+                    await self._connect_due.wait()
                 else:
                     await self._pause(backoff.pause())
         except asyncio.CancelledError:
             # numaplace closes this connection itself, so it must not be reported as an outage.
             if self._current is not None:
-                self._unheard.append(self._current)
+                self._replaced.append(self._current)
                 self._current = None
             raise
         finally:
             if self._grace_over is not None:
                 self._grace_over.cancel()
-            vendors = [*self._unheard, *([self._current] if self._current else [])]
+            vendors = [*self._replaced, *([self._current] if self._current else [])]
             await asyncio.gather(*(vendor.close() for vendor in vendors))
 
     async def call(self, ids: Collection[DeviceId], call: Call[_T], *, admission: bool) -> _T:
@@ -274,13 +276,13 @@ class RelayedResource:
         disconnected plugin. If the plugin exits during the call, the call is repeated once after its return.
         Raises the plugin's ``PeerError``, or one with UNAVAILABLE if there is no plugin.
         """
-        vendor = await self._ready(ids, admission=admission)
+        vendor = await self._wait_for_plugin(ids, admission=admission)
         try:
             return await vendor.call(call)
         except PeerError:
             if not vendor.ended:
                 raise
-        return await (await self._ready(ids, admission=admission)).call(call)
+        return await (await self._wait_for_plugin(ids, admission=admission)).call(call)
 
     async def preferred(
         self, available: Sequence[DeviceId], must_include: Sequence[DeviceId], size: int
@@ -294,7 +296,7 @@ class RelayedResource:
         if not self.options.get_preferred_allocation_available:
             return None
         try:
-            vendor = await self._ready(available, admission=True)
+            vendor = await self._wait_for_plugin(available, admission=True)
         except PeerError:
             return None
         # AMD's plugin exits when it is asked about a device that it does not know.
@@ -312,13 +314,13 @@ class RelayedResource:
         return self._away_at is not None and self._grace.left(self._clock()) > 0
 
     @property
-    def _fleeting(self) -> bool:
+    def _last_stream_was_short(self) -> bool:
         """Whether the last stream ended almost as soon as it was opened."""
         if self._current is None or self._away_at is None:
             return False
-        return self._away_at - self._current.connected_at < FLEETING_SECONDS
+        return self._away_at - self._current.connected_at < SHORT_STREAM_SECONDS
 
-    async def _ready(self, ids: Collection[DeviceId], *, admission: bool) -> Vendor:
+    async def _wait_for_plugin(self, ids: Collection[DeviceId], *, admission: bool) -> Vendor:
         """Wait until a connected plugin has listed the devices, and return it. The wait is bounded.
 
         A connection alone is not enough: Intel's plugin rejects its own devices between its start and its
@@ -360,7 +362,7 @@ class RelayedResource:
             async with asyncio.timeout(seconds):
                 await self.changed.until(condition)
 
-    def _wanted(self) -> Sequence[Candidate]:
+    def _candidates_to_dial(self) -> Sequence[Candidate]:
         """Return the candidates to dial, newest first.
 
         While a plugin serves, only a newer process at the same socket path may replace it.
@@ -372,8 +374,8 @@ class RelayedResource:
             same = self._candidates.at(current.socket)
             return (same,) if same is not None and same.identity not in (None, current.identity) else ()
         tried = (current.socket, current.identity) if current is not None and current.lives else None
-        there = [(one, one.present()) for one in self._candidates]
-        return [one for one, found in there if found is not None and (one.socket, found) != tried]
+        sockets = [(one, one.present()) for one in self._candidates]
+        return [one for one, found in sockets if found is not None and (one.socket, found) != tried]
 
     async def _connect_one_of(self, candidates: Iterable[Candidate]) -> bool:
         for candidate in candidates:
@@ -391,13 +393,13 @@ class RelayedResource:
                 self._connecting = False
                 self.changed.notify()
             candidate.identity = vendor.identity
-            self._take(vendor)
+            self._make_current(vendor)
             return True
         return False
 
-    def _take(self, vendor: Vendor) -> None:
+    def _make_current(self, vendor: Vendor) -> None:
         former, self._current = self._current, vendor
-        self._unheard = [one for one in (*self._unheard, former) if one is not None and one.lives]
+        self._replaced = [one for one in (*self._replaced, former) if one is not None and one.lives]
         away_seconds = None
         if self._away_at is not None:
             away_seconds = self.for_seconds
@@ -405,27 +407,27 @@ class RelayedResource:
         self._away_at, self._refusal = None, ""
         self._report.connected(self.name, vendor, away_seconds=away_seconds)
         self._on_change(vendor)
-        self._on_memorable()
+        self._on_saved_state_change()
 
     def _on_change(self, vendor: Vendor) -> None:
         if vendor is not self._current:
             return
-        if vendor.devices is not None and vendor.devices != self._known:
-            self._known = vendor.devices
-            self._on_memorable()
+        if vendor.devices is not None and vendor.devices != self._last_devices:
+            self._last_devices = vendor.devices
+            self._on_saved_state_change()
         if vendor.ended and self._away_at is None:
-            self._begin_outage(was_there_seconds=self._clock() - vendor.connected_at)
+            self._begin_outage(connected_seconds=self._clock() - vendor.connected_at)
             if self._allowed:
                 self._report.away(self.name, vendor.socket.name, reason=vendor.ended)
         if self._allowed:
             self._report.answering(self.name, vendor)
         if vendor.trouble:
-            self._sought.set()
+            self._connect_due.set()
         self.changed.notify()
 
-    def _begin_outage(self, *, was_there_seconds: float) -> None:
+    def _begin_outage(self, *, connected_seconds: float) -> None:
         now = self._away_at = self._clock()
-        self._grace.begin(now, was_there_seconds=was_there_seconds)
+        self._grace.begin(now, connected_seconds=connected_seconds)
         if self._grace_over is not None:
             self._grace_over.cancel()
         # Add a millisecond, so that the grace period is certainly over when the timer fires.
@@ -435,10 +437,10 @@ class RelayedResource:
     def _end_grace(self) -> None:
         if self.withdrawn and self._allowed:
             self._report.gave_up(self.name, self._times.grace)
-            self._on_memorable()
+            self._on_saved_state_change()
         self.changed.notify()
 
     async def _pause(self, seconds: float) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
-                await self._sought.wait()
+                await self._connect_due.wait()

@@ -49,7 +49,7 @@ class Trouble(Enum):
 
 
 _CHOICE = (Trouble.CHOICE_LATE, Trouble.CHOICE_FAILED)
-_PASSING = (Trouble.UNREACHABLE, Trouble.SLOW, Trouble.HANGS, Trouble.OPTIONS, Trouble.FLOOD, *_CHOICE)
+_TRANSIENT = (Trouble.UNREACHABLE, Trouble.SLOW, Trouble.HANGS, Trouble.OPTIONS, Trouble.FLOOD, *_CHOICE)
 """The problems that end when a plugin reconnects or is detached."""
 
 
@@ -61,7 +61,7 @@ class RelayReport:
         self._metrics = metrics
         self._clock = clock
         self._logs: OrderedDict[tuple[str, Trouble], TroubleLog] = OrderedDict()
-        self._lasting: dict[tuple[str, Trouble], str] = {}
+        self._current: dict[tuple[str, Trouble], str] = {}
         self._lines = TokenBucket(rate_per_second=LINES_PER_SECOND, burst=LINES_AT_ONCE, now_seconds=clock())
 
     @property
@@ -72,14 +72,14 @@ class RelayReport:
         """
         return (
             (resource, trouble, detail)
-            for (resource, trouble), detail in self._lasting.items()
+            for (resource, trouble), detail in self._current.items()
             if trouble is not Trouble.HANGS
         )
 
     def trouble(self, resource: str, trouble: Trouble, detail: str = "", *, endpoint: str = "") -> None:
         """Record a problem until ``over`` is called. ``resource`` may be any text, and is truncated."""
         key = resource[:MAX_NAME], trouble
-        self._lasting[key] = detail
+        self._current[key] = detail
         log = self._logs.setdefault(
             key,
             TroubleLog(
@@ -94,12 +94,12 @@ class RelayReport:
         self._logs.move_to_end(key)
         if len(self._logs) > MAX_TROUBLES:
             oldest, _ = self._logs.popitem(last=False)
-            self._lasting.pop(oldest, None)
+            self._current.pop(oldest, None)
         log.happened(resource=key[0], endpoint=endpoint or None, reason=detail or None)
 
     def over(self, resource: str, trouble: Trouble) -> None:
         key = resource[:MAX_NAME], trouble
-        if self._lasting.pop(key, None) is not None:
+        if self._current.pop(key, None) is not None:
             self._logs[key].ended(resource=key[0])
 
     def registered(self, resource: ResourceName) -> None:
@@ -116,13 +116,13 @@ class RelayReport:
 
     def refused(self, resource: str, reason: str) -> None:
         self._metrics.vendor_registered(None, VendorRegistrationResult.REFUSED)
-        self._of_any_name(resource, Trouble.MALFORMED, reason)
+        self._report_rate_limited(resource, Trouble.MALFORMED, reason)
 
     def floods(self, resource: str) -> None:
-        self._of_any_name(resource, Trouble.FLOOD)
+        self._report_rate_limited(resource, Trouble.FLOOD)
 
-    def _of_any_name(self, resource: str, trouble: Trouble, detail: str = "") -> None:
-        if (resource[:MAX_NAME], trouble) in self._lasting or not self._lines.take(self._clock()):
+    def _report_rate_limited(self, resource: str, trouble: Trouble, detail: str = "") -> None:
+        if (resource[:MAX_NAME], trouble) in self._current or not self._lines.take(self._clock()):
             self.trouble(resource, trouble, detail)
 
     def recalled(self, file: Path, recalled: Recalled) -> None:
@@ -151,7 +151,7 @@ class RelayReport:
 
     def connected(self, resource: ResourceName, vendor: Vendor, *, away_seconds: float | None) -> None:
         self._metrics.set_vendor_connected(resource, connected=True)
-        for trouble in _PASSING:
+        for trouble in _TRANSIENT:
             self.over(resource, trouble)
         self._log.info(
             "connected to a vendor's device plugin",
@@ -190,7 +190,7 @@ class RelayReport:
             Trouble.HANGS: vendor.hangs and not vendor.ended,
         }
         for trouble, lasts in now.items():
-            lasted = (resource, trouble) in self._lasting
+            lasted = (resource, trouble) in self._current
             if lasts and not lasted:
                 self.trouble(resource, trouble, endpoint=vendor.socket.name)
             elif lasted and not lasts:
@@ -210,7 +210,7 @@ class RelayReport:
         self._metrics.vendor_bypassed(resource)
 
     def detached(self, resource: ResourceName, reason: str) -> None:
-        for trouble in _PASSING:
+        for trouble in _TRANSIENT:
             self.over(resource, trouble)
         self._log.info("detached from a vendor's device plugin", resource=resource, reason=reason)
 
@@ -252,4 +252,4 @@ class RelayReport:
     def forget(self, resource: ResourceName) -> None:
         for key in [key for key in self._logs if key[0] == resource]:
             del self._logs[key]
-            self._lasting.pop(key, None)
+            self._current.pop(key, None)

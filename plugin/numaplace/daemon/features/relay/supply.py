@@ -53,8 +53,8 @@ class RelaySupply:
     ) -> None:
         self._relayed = relayed
         self._numa = numa
-        self._found: dict[DeviceId, tuple[int, ...]] = {}
-        self._look_again = self._supplied = False
+        self._looked_up_nodes: dict[DeviceId, tuple[int, ...]] = {}
+        self._retry_lookup = self._supplied = False
         self._metrics = metrics
         self._report = report
 
@@ -91,22 +91,22 @@ class RelaySupply:
 
     async def run(self, put: PutDevices) -> None:
         """Call ``put`` when the plugin's devices change, and when the plugin disconnects or returns."""
-        given = shown = None
+        reported = published = None
         while True:
-            given = await self._following(given)
-            now = given
+            reported = await self._next_offer(reported)
+            offer = reported
             if self._numa is not None:
-                now = given._replace(devices=await self._located(given.devices, self._numa))
-            if now == shown or now.front is not self.front:
+                offer = reported._replace(devices=await self._with_numa_nodes(reported.devices, self._numa))
+            if offer == published or offer.front is not self.front:
                 continue
-            shown, self._supplied = now, True
-            healthy = sum(device.healthy for device in now.devices)
+            published, self._supplied = offer, True
+            healthy = sum(device.healthy for device in offer.devices)
             self._metrics.set_devices(
-                self._relayed.name, healthy=healthy, unhealthy=len(now.devices) - healthy
+                self._relayed.name, healthy=healthy, unhealthy=len(offer.devices) - healthy
             )
-            put(None if now.withdrawn else now.devices)
+            put(None if offer.withdrawn else offer.devices)
 
-    async def _following(self, given: _Offer | None) -> _Offer:
+    async def _next_offer(self, reported: _Offer | None) -> _Offer:
         """Wait until the plugin's state differs from the previous one, and return it.
 
         After a failed lookup of NUMA nodes, return the same state after a pause, so that the lookup is
@@ -116,21 +116,21 @@ class RelaySupply:
         def changed() -> _Offer | None:
             plugin = self._plugin
             if (devices := plugin.devices) is None:
-                return None if given in (None, _DETACHED) else _DETACHED
+                return None if reported in (None, _DETACHED) else _DETACHED
             offer = _Offer(devices, plugin.away, plugin.withdrawn, self.front)
-            return None if offer == given else offer
+            return None if offer == reported else offer
 
-        if given is None or not self._look_again:
+        if reported is None or not self._retry_lookup:
             return await self._relayed.changed.until(changed)
         with suppress(TimeoutError):
             async with asyncio.timeout(LOOKUP_AGAIN_SECONDS):
                 return await self._relayed.changed.until(changed)
-        return given
+        return reported
 
-    async def _located(self, devices: tuple[Device, ...], numa: NumaLookup) -> tuple[Device, ...]:
+    async def _with_numa_nodes(self, devices: tuple[Device, ...], numa: NumaLookup) -> tuple[Device, ...]:
         """Return the devices, with NUMA nodes from ``numa`` for those that the plugin lists without any."""
         without = [one.id for one in devices if not one.nodes]
-        new = [id_ for id_ in without if id_ not in self._found]
+        new = [id_ for id_ in without if id_ not in self._looked_up_nodes]
         if new:
             try:
                 async with asyncio.timeout(LOOKUP_SECONDS):
@@ -138,13 +138,17 @@ class RelaySupply:
                         lambda: numa.nodes_of(new), name=f"NUMA nodes {self._relayed.name}"
                     )
             except TimeoutError:
-                self._look_again = True
+                self._retry_lookup = True
                 self._report.numa_unknown(self._relayed.name, ("reading a file of the host timed out",))
             else:
                 self._report.numa_unknown(self._relayed.name, numa.problems)
-                self._look_again = bool(numa.problems)
-                self._found = {id_: self._found[id_] for id_ in without if id_ in self._found} | dict(found)
-        return tuple(one if one.nodes else replace(one, nodes=self._found.get(one.id, ())) for one in devices)
+                self._retry_lookup = bool(numa.problems)
+                self._looked_up_nodes = {
+                    id_: self._looked_up_nodes[id_] for id_ in without if id_ in self._looked_up_nodes
+                } | dict(found)
+        return tuple(
+            one if one.nodes else replace(one, nodes=self._looked_up_nodes.get(one.id, ())) for one in devices
+        )
 
     @property
     def choose(self) -> Choose:

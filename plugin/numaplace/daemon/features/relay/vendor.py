@@ -32,8 +32,8 @@ LISTS_PER_SECOND = 20.0
 LISTS_AT_ONCE = 50
 """The rate limit for reading device lists. A plugin that sends them faster has to wait."""
 
-_DEAD = frozenset({"UNAVAILABLE", "CANCELLED"})
-_UNSURE = frozenset({"UNAVAILABLE", "CANCELLED", "DEADLINE_EXCEEDED"})
+_CONNECTION_LOST = frozenset({"UNAVAILABLE", "CANCELLED"})
+_NO_RESPONSE = frozenset({"UNAVAILABLE", "CANCELLED", "DEADLINE_EXCEEDED"})
 _T = TypeVar("_T")
 
 Call = Callable[[VendorConnection], Awaitable[_T]]
@@ -90,7 +90,7 @@ class Vendor:
         self._lists = 0
         self._held_back: asyncio.TimerHandle | None = None
         self._slow_calls: set[asyncio.Timeout] = set()
-        self._watched_over = False
+        self._is_probing = False
 
     @property
     def lives(self) -> bool:
@@ -114,10 +114,10 @@ class Vendor:
         """
         connection = self._dial()
         try:
-            await self._ask_options(connection)
+            await self._fetch_options(connection)
             if before is not None and before[0] == self.identity:
                 self.put(before[1])
-            self._start(self._follow(connection))
+            self._start(self._read_lists(connection))
             async with asyncio.timeout(self._context.times.connect):
                 await self._changed.until(lambda: self.ended or self._lists or self.devices)
         except TimeoutError as error:
@@ -140,7 +140,7 @@ class Vendor:
         connection, limit_seconds = self._dial(), self._context.times.connect
         try:
             if registered_as is not None:
-                _require(await connection.info(timeout_seconds=limit_seconds), registered_as)
+                _require_resource(await connection.info(timeout_seconds=limit_seconds), registered_as)
             self.options = await connection.options(timeout_seconds=limit_seconds)
         except BaseException:
             await self.close()
@@ -190,20 +190,20 @@ class Vendor:
         loop = asyncio.get_running_loop()
         try:
             async with asyncio.timeout(None) as limit:
-                watch = loop.call_later(self._context.times.slow, self._watch_over, self._connection, limit)
+                watch = loop.call_later(self._context.times.slow, self._on_slow_call, self._connection, limit)
                 try:
-                    answer = await call(self._connection)
+                    response = await call(self._connection)
                 finally:
                     watch.cancel()
                     self._slow_calls.discard(limit)
                 if self.is_slow:
                     self.is_slow = False
                     self._notify()
-                return answer
+                return response
         except TimeoutError as error:
             raise PeerError(self.trouble, code="DEADLINE_EXCEEDED") from error
         except PeerError as error:
-            if error.code in _DEAD:
+            if error.code in _CONNECTION_LOST:
                 await self._wait_for_end()
             raise
 
@@ -229,21 +229,21 @@ class Vendor:
             self._late_choice = choice
         raise PeerError(f"no response within {times.choice:g} s", code="DEADLINE_EXCEEDED")
 
-    async def _ask_options(self, connection: VendorConnection) -> None:
+    async def _fetch_options(self, connection: VendorConnection) -> None:
         """Call GetDevicePluginOptions, as the kubelet does. The registration's options are the fallback."""
         try:
             self.options = await connection.options(timeout_seconds=self._context.times.connect)
         except PeerError as error:
-            if error.code in _UNSURE:
+            if error.code in _NO_RESPONSE:
                 raise
 
-    async def _follow(self, connection: VendorConnection) -> None:
+    async def _read_lists(self, connection: VendorConnection) -> None:
         clock = self._context.clock
         pace = TokenBucket(rate_per_second=LISTS_PER_SECOND, burst=LISTS_AT_ONCE, now_seconds=clock())
         reason = "its ListAndWatch stream has ended"
         try:
             async for message in connection.lists():
-                self._take(message)
+                self._handle_list(message)
                 while pause_seconds := pace.take(clock()):  # noqa: ASYNC110 - waits for time
                     await asyncio.sleep(pause_seconds)
         except PeerError as error:
@@ -253,7 +253,7 @@ class Vendor:
         finally:
             self._end(reason)
 
-    def _take(self, message: bytes) -> None:
+    def _handle_list(self, message: bytes) -> None:
         first, self._lists = not self._lists, self._lists + 1
         if message == self._last_message and not first:
             return
@@ -265,7 +265,7 @@ class Vendor:
             self._notify()
             return
         self._context.repaired(read.repairs)
-        self._let_go()
+        self._drop_held_back_list()
         if first and not read.devices:
             self._held_back = asyncio.get_running_loop().call_later(
                 self._context.times.empty_first, self.put, read.devices
@@ -278,39 +278,39 @@ class Vendor:
         self.devices, self._ids = devices, frozenset(device.id for device in devices)
         self._notify()
 
-    def _let_go(self) -> None:
+    def _drop_held_back_list(self) -> None:
         if self._held_back is not None:
             self._held_back.cancel()
             self._held_back = None
 
     def _end(self, reason: str) -> None:
-        self._let_go()
+        self._drop_held_back_list()
         self.ended = self.ended or reason
         self._notify()
 
-    def _watch_over(self, connection: VendorConnection, limit: asyncio.Timeout) -> None:
+    def _on_slow_call(self, connection: VendorConnection, limit: asyncio.Timeout) -> None:
         self.is_slow = True
         self._slow_calls.add(limit)
         self._notify()
-        if not self._watched_over:
-            self._watched_over = True
-            self._start(self._end_slow_calls(connection))
+        if not self._is_probing:
+            self._is_probing = True
+            self._start(self._probe_while_slow(connection))
 
-    async def _end_slow_calls(self, connection: VendorConnection) -> None:
+    async def _probe_while_slow(self, connection: VendorConnection) -> None:
         """Probe the plugin while calls are slow or it hangs. Fail the slow calls if it does not respond."""
         while self._slow_calls or self.hangs:
-            answers = await self._answers(connection)
-            if answers is self.hangs:
-                self.hangs = not answers
+            responds = await self._responds_to_probe(connection)
+            if responds is self.hangs:
+                self.hangs = not responds
                 self._notify()
-            if not answers:
+            if not responds:
                 for limit in self._slow_calls:
                     limit.reschedule(asyncio.get_running_loop().time())
             else:
                 await asyncio.sleep(self._context.times.slow)
-        self._watched_over = False
+        self._is_probing = False
 
-    async def _answers(self, connection: VendorConnection) -> bool:
+    async def _responds_to_probe(self, connection: VendorConnection) -> bool:
         """Return whether a probe ends before its timeout. An error or the plugin's exit also counts."""
         try:
             await connection.options(timeout_seconds=self._context.times.silent)
@@ -341,6 +341,6 @@ class Vendor:
             task.result()
 
 
-def _require(info: PluginInfo, resource: ResourceName) -> None:
+def _require_resource(info: PluginInfo, resource: ResourceName) -> None:
     if problem := info_refusal(info) or (info.name != resource and f"the socket serves {info.name}"):
         raise PeerError(f"GetInfo: {problem}", code="FAILED_PRECONDITION")

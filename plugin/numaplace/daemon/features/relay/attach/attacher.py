@@ -151,7 +151,9 @@ class Attacher:
     @property
     def obstacles(self) -> Mapping[ResourceName, UnattachedResource]:
         """The resources whose devices numaplace should choose and does not, with the reasons."""
-        passive = {name: _passive(plugin) for name, (plugin, _) in self._attached.items() if plugin.rivals}
+        passive = {
+            name: _passive_obstacle(plugin) for name, (plugin, _) in self._attached.items() if plugin.rivals
+        }
         return {**self._obstacles, **passive}
 
     def just_started(self, resources: Collection[ResourceName]) -> set[ResourceName]:
@@ -179,7 +181,7 @@ class Attacher:
 
     async def _follow_plugins(self) -> None:
         pace = TokenBucket(rate_per_second=SCANS_PER_SECOND, burst=SCANS_AT_ONCE, now_seconds=self._clock())
-        directories, seen = self._context.directories, None
+        directories, last_inputs = self._context.directories, None
         followed: set[Path] = set()
         try:
             while True:
@@ -189,10 +191,10 @@ class Attacher:
                 self._leave_where_due()
                 await self._leave_disconnected_plugins()
                 self._crash_loop.clear_if_stable()
-                if self._due.is_set() or self._retry or self._stamp() != seen:
+                if self._due.is_set() or self._retry or self._scan_inputs() != last_inputs:
                     await self._pause_before_scan(pace)
                     self._due.clear()
-                    seen, self._retry = self._stamp(), False
+                    last_inputs, self._retry = self._scan_inputs(), False
                     await self._scan()
                 with suppress(TimeoutError):
                     async with asyncio.timeout(TICK_SECONDS):
@@ -219,7 +221,7 @@ class Attacher:
     def _kubelet(self) -> SocketIdentity | None:
         return socket_identity(self._relay.rules.kubelet_directory / KUBELET_SOCKET)
 
-    def _stamp(self) -> object:
+    def _scan_inputs(self) -> object:
         """Return a value that changes whenever a scan could have another result.
 
         That includes new device lists, because the kubelet writes a checkpoint into its directory for each.
@@ -249,21 +251,21 @@ class Attacher:
             elif socket_identity(vendor.socket) != vendor.identity:
                 front.end("the plugin's socket was removed or replaced")
             elif self._is_bypassed(plugin):
-                self._bypassed(plugin)
+                self._handle_bypass(plugin)
 
     def _is_bypassed(self, plugin: AttachedPlugin) -> bool:
         if plugin.front.ended or self._clock() - plugin.called_at <= UNCALLED_SECONDS:
             return False
         return plugin.front.bypassed or (plugin.ids_replaced and bool(self._rivals(plugin)))
 
-    def _bypassed(self, plugin: AttachedPlugin) -> None:
+    def _handle_bypass(self, plugin: AttachedPlugin) -> None:
         self._bypasses.append((plugin.name, self._clock()))
         self._report.bypassed(plugin.name)
         front, plugin.rivals = plugin.front, self._rivals(plugin)
         if not plugin.rivals:
             front.end("a pod got devices without a call to numaplace")
             return
-        obstacle = _passive(plugin)
+        obstacle = _passive_obstacle(plugin)
         self._report.not_attached(plugin.name, obstacle.code, obstacle.reason)
         front.yield_to_second_plugin()
 
@@ -311,25 +313,25 @@ class Attacher:
         if not rules.attach or kubelet is None:
             self._obstacles = {}
             return
-        ours = [path.name for path in rules.kubelet_directory.glob(f"{OWN_PREFIX}*.sock")]
+        own_sockets = [path.name for path in rules.kubelet_directory.glob(f"{OWN_PREFIX}*.sock")]
         try:
             allocatable = await facts.poller.live_allocatable(timeout_seconds=TICK_SECONDS)
         except PeerError:
             self._retry = True
             return
         attached = [plugin for plugin, _ in self._attached.values() if not plugin.front.ended]
-        changed = self._take_devices(allocatable, attached)
+        changed = self._update_devices(allocatable, attached)
         devices = self._devices
         uncalled = all(self._clock() - plugin.called_at > UNCALLED_SECONDS for plugin in attached)
         if changed or (attached and uncalled):
             # This also requests a PodResources List, which shows whether numaplace is bypassed.
             facts.poller.refresh_allocatable()
         wanted = filter(self._is_wanted, sorted(devices.keys() - self._attached.keys()))
-        vacant = [name for name in wanted if self._is_vacant(name, before=ours)]
+        vacant = [name for name in wanted if self._has_no_numaplace_endpoint(name, before=own_sockets)]
         sockets = self._starts.scan(rules.kubelet_directory, kubelet)
         owners = socket_owners(devices, sockets if vacant else [], named=rules.sockets)
         results = await asyncio.gather(
-            *(self._try(name, owners, kubelet=kubelet, devices=devices[name]) for name in vacant)
+            *(self._try_to_attach(name, owners, kubelet=kubelet, devices=devices[name]) for name in vacant)
         )
         obstacles = {one.resource: one for one in results if one}
         for name, obstacle in obstacles.items():
@@ -337,7 +339,7 @@ class Attacher:
                 self._report.not_attached(name, obstacle.code, obstacle.reason)
         self._obstacles = obstacles
 
-    def _take_devices(self, allocatable: Allocatable, attached: Collection[AttachedPlugin]) -> bool:
+    def _update_devices(self, allocatable: Allocatable, attached: Collection[AttachedPlugin]) -> bool:
         """Give each plugin its healthy devices; return whether those of any plugin have changed.
 
         Most scans follow an allocation and find the same allocatable devices, so they return early.
@@ -350,7 +352,7 @@ class Attacher:
         changed = [plugin.take(self._devices.get(plugin.name, ())) for plugin in attached]
         return any(changed)
 
-    def _is_vacant(self, name: ResourceName, *, before: Collection[str]) -> bool:
+    def _has_no_numaplace_endpoint(self, name: ResourceName, *, before: Collection[str]) -> bool:
         """Return whether the resource's healthy devices prove that its plugin has registered.
 
         They do not if a numaplace daemon listens for the resource, or did so when the scan began: its
@@ -364,7 +366,7 @@ class Attacher:
             return False
         return True
 
-    async def _try(
+    async def _try_to_attach(
         self,
         name: ResourceName,
         owners: SocketOwners,
@@ -377,11 +379,11 @@ class Attacher:
         refusals = {path: foreign_listener(path) for path in sockets}
         listening = [path for path in sockets if not refusals[path]]
         if listening:
-            found = self._obstacle(name, listening, owners.shared, kubelet=kubelet)
-            if not found and self._awaits_registration(name, listening[0]):
+            obstacle = self._obstacle(name, listening, owners.shared, kubelet=kubelet)
+            if not obstacle and self._awaits_registration(name, listening[0]):
                 return None
-            found = found or await self._attach(name, listening[0], kubelet=kubelet, devices=devices)
-            return found and UnattachedResource(name, found.code, found.reason, listening[0].name)
+            obstacle = obstacle or await self._attach(name, listening[0], kubelet=kubelet, devices=devices)
+            return obstacle and UnattachedResource(name, obstacle.code, obstacle.reason, listening[0].name)
         if reason := "; ".join(f"{path.name}: {refusal}" for path, refusal in refusals.items()):
             return UnattachedResource(name, NotAttached.UNREACHABLE, reason)
         # Devices without NUMA nodes, such as KubeVirt's or FUSE's, are interchangeable, so an unknown socket
@@ -424,9 +426,9 @@ class Attacher:
                 "the kubelet aligns by the NUMA nodes that the plugin publishes, and numaFrom and "
                 "excludeTopology can change those only for a redirected plugin",
             )
-        return self._pause(name, kubelet)
+        return self._temporary_obstacle(name, kubelet)
 
-    def _pause(self, name: ResourceName, kubelet: SocketIdentity) -> Obstacle | None:
+    def _temporary_obstacle(self, name: ResourceName, kubelet: SocketIdentity) -> Obstacle | None:
         """Return a temporary obstacle, if any: a crash loop, or the pause after a failed registration."""
         if self._crash_loop.must_wait:
             return Obstacle(
@@ -496,11 +498,11 @@ class Attacher:
             return Obstacle(NotAttached.LIMIT, "the relay takes no further resource")
         self._crash_loop.attaching()
         self._report.attached(name, vendor, sees_connection=bool(survey.connections))
-        self._attached[name] = plugin, asyncio.create_task(self._hold(plugin, resource))
+        self._attached[name] = plugin, asyncio.create_task(self._stay_attached(plugin, resource))
         await asyncio.sleep(0)  # The task must have started before it can be cancelled.
         return None
 
-    async def _hold(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
+    async def _stay_attached(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
         """Keep the plugin's connection open until the front has ended and has left the kubelet."""
         front = plugin.front
         try:
@@ -525,7 +527,7 @@ class Attacher:
         self.wake()
 
 
-def _passive(plugin: AttachedPlugin) -> UnattachedResource:
+def _passive_obstacle(plugin: AttachedPlugin) -> UnattachedResource:
     names = listed(path.name for path in plugin.rivals)
     reason = f"the kubelet no longer calls numaplace, and a newer plugin may serve the resource: {names}"
     return UnattachedResource(plugin.name, NotAttached.NEWER_PLUGIN, reason, plugin.vendor.socket.name)

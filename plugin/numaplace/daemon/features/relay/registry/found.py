@@ -13,7 +13,7 @@ from numaplace.adapters.kubelet.sockets import SocketIdentity
 
 MAX_ENTRIES = 1024
 """The number of directory entries that a scan reads. Listings have no order, so any may be skipped."""
-MAX_FOLDERS = 32
+MAX_DIRECTORIES = 32
 """The number of directories that a scan reads. Each needs an inotify watch."""
 
 
@@ -34,7 +34,7 @@ class Found:
     troubles: dict[str, str] = field(default_factory=dict)
 
 
-def look_into(directory: Path) -> Found:
+def scan_directory(directory: Path) -> Found:
     """Scan the directory. Raises ``OSError`` if the directory itself cannot be read.
 
     As in the kubelet (``pluginmanager/pluginwatcher``), subdirectories are searched, and names that begin
@@ -42,15 +42,15 @@ def look_into(directory: Path) -> Found:
     in the plugin's container.
     """
     found = Found([directory])
-    left = MAX_ENTRIES
+    entries_left = MAX_ENTRIES
     for folder in found.folders:
         try:
             for entry in _entries(folder):
-                if not left:
+                if not entries_left:
                     found.troubles["entries"] = f"more than {MAX_ENTRIES} files: the others are ignored"
                     return found
-                left -= 1
-                _take(entry, directory, found)
+                entries_left -= 1
+                _add_entry(entry, directory, found)
         except OSError as error:
             if folder == directory:
                 raise
@@ -64,7 +64,7 @@ def _entries(folder: Path) -> Iterator[os.DirEntry[str]]:
         yield from listing
 
 
-def _take(entry: os.DirEntry[str], directory: Path, found: Found) -> None:
+def _add_entry(entry: os.DirEntry[str], directory: Path, found: Found) -> None:
     if entry.name.startswith("."):
         return
     try:
@@ -77,10 +77,10 @@ def _take(entry: os.DirEntry[str], directory: Path, found: Found) -> None:
     elif stat.S_ISLNK(status.st_mode):
         found.troubles["link"] = f"{name_within(directory, path)} is a symbolic link: links are not followed"
     elif stat.S_ISDIR(status.st_mode):
-        if len(found.folders) < MAX_FOLDERS:
+        if len(found.folders) < MAX_DIRECTORIES:
             found.folders.append(path)
         else:
-            found.troubles["folders"] = f"more than {MAX_FOLDERS} directories: the others are ignored"
+            found.troubles["folders"] = f"more than {MAX_DIRECTORIES} directories: the others are ignored"
 
 
 def identity_of(status: os.stat_result) -> SocketIdentity:

@@ -14,15 +14,15 @@ class Troubles:
 
     def __init__(self, on_trouble: Callable[[str, str], None]) -> None:
         self._on_trouble = on_trouble
-        self._said = Recent[tuple[str, str], None](limit=MAX_REMEMBERED)
+        self._reported = Recent[tuple[str, str], None](limit=MAX_REMEMBERED)
 
-    def say(self, where: str, reason: str, *, kind: str) -> None:
-        key = (where, kind)
-        if key not in self._said:
-            self._on_trouble(where, reason)
-        self._said.put(key, None)
+    def report(self, location: str, reason: str, *, kind: str) -> None:
+        key = (location, kind)
+        if key not in self._reported:
+            self._on_trouble(location, reason)
+        self._reported.put(key, None)
 
-    def over(self, where: str) -> None:
+    def forget(self, location: str) -> None:
         """Forget the problems of this location, so that they are reported again if they recur."""
-        for key in [key for key in self._said if key[0] == where]:
-            del self._said[key]
+        for key in [key for key in self._reported if key[0] == location]:
+            del self._reported[key]

@@ -21,7 +21,7 @@ from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.peers import make_private, shown
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.registry.connection import REPLACED, connected, is_trusted_socket
-from numaplace.daemon.features.relay.registry.found import PluginSocket, look_into
+from numaplace.daemon.features.relay.registry.found import PluginSocket, scan_directory
 from numaplace.daemon.features.relay.registry.info import RegisteredPlugin, brief, endpoint_name, refusal
 from numaplace.daemon.features.relay.registry.troubles import Troubles
 from numaplace.util.errors import PeerError
@@ -31,7 +31,7 @@ MAX_SOCKETS = 64
 ATTEMPTS_AT_ONCE = MAX_SOCKETS
 ATTEMPTS_PER_SECOND = 20.0
 """The limit for all plugins together. It bounds the cost of a plugin that keeps creating sockets."""
-LOOK_PAUSE_SECONDS = 0.05
+SCAN_PAUSE_SECONDS = 0.05
 """The shortest pause between two scans of the directory, however often it changes."""
 POLL_SECONDS = 1.0
 DEADLINE_SECONDS = 5.0
@@ -39,7 +39,7 @@ FIRST_PAUSE_SECONDS = 0.1
 """The first retry is early, because a socket file appears a moment before its plugin listens."""
 LONGEST_PAUSE_SECONDS = 30.0
 _NO_SERVICE = "UNIMPLEMENTED"
-_NOBODY = "no response at this socket"
+_NO_RESPONSE = "no response at this socket"
 _QUIET_FAILURES: Mapping[str, float] = {REPLACED: math.inf, "UNAVAILABLE": 3}
 """For these error codes, the number of failures from which a warning is logged.
 
@@ -48,7 +48,7 @@ Other codes are logged at once. A replaced socket is never logged, because the n
 
 
 @dataclass(slots=True)
-class _Attended:
+class _TrackedSocket:
     """A socket, and the task that registers its plugin. ``settled`` is true when no attempt will follow."""
 
     socket: PluginSocket
@@ -95,17 +95,19 @@ class RegistryWatch:
         self._pace = TokenBucket(
             rate_per_second=ATTEMPTS_PER_SECOND, burst=ATTEMPTS_AT_ONCE, now_seconds=clock()
         )
-        self._attended: dict[Path, _Attended] = {}
+        self._tracked: dict[Path, _TrackedSocket] = {}
         self._followed: frozenset[Path] = frozenset()
-        self._left_out: Mapping[str, str] = {}
+        self._ignored: Mapping[str, str] = {}
         self._changed = asyncio.Event()
 
     @property
     def troubles(self) -> dict[str, str]:
         """The current problems: a message for each socket that is not registered, and for the directory."""
-        sockets = {one.socket.name: one.trouble for one in self._attended.values() if one.trouble}
-        if self._left_out:
-            sockets[str(self._directory)] = "; ".join(self._left_out.values())
+        sockets = {
+            tracked.socket.name: tracked.trouble for tracked in self._tracked.values() if tracked.trouble
+        }
+        if self._ignored:
+            sockets[str(self._directory)] = "; ".join(self._ignored.values())
         return sockets
 
     async def run(self) -> None:
@@ -113,124 +115,126 @@ class RegistryWatch:
         try:
             async with asyncio.TaskGroup() as tasks:
                 while True:
-                    self._look(tasks)
-                    await asyncio.sleep(LOOK_PAUSE_SECONDS)
+                    self._scan(tasks)
+                    await asyncio.sleep(SCAN_PAUSE_SECONDS)
                     with suppress(TimeoutError):
                         async with asyncio.timeout(self._poll_seconds):
                             await self._changed.wait()
                     self._changed.clear()
         finally:
             self._follow(())
-            self._attended.clear()
+            self._tracked.clear()
 
-    def _look(self, tasks: asyncio.TaskGroup) -> None:
+    def _scan(self, tasks: asyncio.TaskGroup) -> None:
         try:
             make_private(self._directory)
-            found = look_into(self._directory)
+            found = scan_directory(self._directory)
         except OSError as error:
-            self._leave_out({"directory": error.strerror or str(error)})
+            self._report_ignored({"directory": error.strerror or str(error)})
             return
         self._follow(found.folders)
-        chosen = {socket.path: socket for socket in self._chosen(found.sockets)}
-        if unseen := len(found.sockets) - len(chosen):
-            found.troubles["sockets"] = f"more than {MAX_SOCKETS} sockets: {unseen} are ignored"
-        self._leave_out(found.troubles)
-        for path, one in tuple(self._attended.items()):
-            if path not in chosen or chosen[path].identity != one.socket.identity:
-                del self._attended[path]
-                if one.task is not None:
-                    one.task.cancel()
+        chosen = {socket.path: socket for socket in self._sockets_to_track(found.sockets)}
+        if ignored_count := len(found.sockets) - len(chosen):
+            found.troubles["sockets"] = f"more than {MAX_SOCKETS} sockets: {ignored_count} are ignored"
+        self._report_ignored(found.troubles)
+        for path, tracked in tuple(self._tracked.items()):
+            if path not in chosen or chosen[path].identity != tracked.socket.identity:
+                del self._tracked[path]
+                if tracked.task is not None:
+                    tracked.task.cancel()
         for path, socket in chosen.items():
-            if path not in self._attended:
-                one = self._attended[path] = _Attended(socket)
-                one.task = tasks.create_task(self._attend(one), name=f"plugin {socket.name}")
+            if path not in self._tracked:
+                tracked = self._tracked[path] = _TrackedSocket(socket)
+                tracked.task = tasks.create_task(
+                    self._register_with_retries(tracked), name=f"plugin {socket.name}"
+                )
 
-    def _chosen(self, sockets: Collection[PluginSocket]) -> Collection[PluginSocket]:
+    def _sockets_to_track(self, sockets: Collection[PluginSocket]) -> Collection[PluginSocket]:
         """Return at most ``MAX_SOCKETS`` sockets to handle: first the settled ones, then the newest.
 
         Old sockets are the least likely to work, because killed plugins leave theirs behind.
         """
 
         def order(socket: PluginSocket) -> tuple[bool, int]:
-            one = self._attended.get(socket.path)
-            settled = one is not None and one.settled and one.socket.identity == socket.identity
+            tracked = self._tracked.get(socket.path)
+            settled = tracked is not None and tracked.settled and tracked.socket.identity == socket.identity
             return not settled, -socket.identity.modified_ns
 
         return sorted(sockets, key=order)[:MAX_SOCKETS]
 
-    def _follow(self, folders: Collection[Path]) -> None:
+    def _follow(self, directories: Collection[Path]) -> None:
         """Watch exactly these directories. Each watch is renewed, in case its directory was replaced."""
-        for folder in self._followed.difference(folders):
-            self._directories.unfollow(folder, self._on_change)
-        for folder in folders:
-            self._directories.follow(folder, self._on_change)
-        self._followed = frozenset(folders)
+        for directory in self._followed.difference(directories):
+            self._directories.unfollow(directory, self._on_change)
+        for directory in directories:
+            self._directories.follow(directory, self._on_change)
+        self._followed = frozenset(directories)
 
     def _on_change(self, name: str) -> None:
         if not name.startswith("."):
             self._changed.set()
 
-    async def _attend(self, one: _Attended) -> None:
+    async def _register_with_retries(self, tracked: _TrackedSocket) -> None:
         """Retry the registration until it succeeds, or the plugin turns out to be unusable."""
         backoff = Backoff(first_seconds=FIRST_PAUSE_SECONDS, longest_seconds=LONGEST_PAUSE_SECONDS)
         failures = 0
-        while not one.settled:
-            await self._turn()
+        while not tracked.settled:
+            await self._wait_for_rate_limit()
             try:
-                await self._attempt(one)
+                await self._attempt(tracked)
             except PeerError as error:
                 failures += 1
                 if failures >= _QUIET_FAILURES.get(error.code, 1):
-                    reason = _NOBODY if error.code == "UNAVAILABLE" else brief(str(error))
-                    self._trouble(one, reason, kind=error.code)
-                one.settled = error.code == _NO_SERVICE
-                if not one.settled:
+                    reason = _NO_RESPONSE if error.code == "UNAVAILABLE" else brief(str(error))
+                    self._report_problem(tracked, reason, kind=error.code)
+                tracked.settled = error.code == _NO_SERVICE
+                if not tracked.settled:
                     await asyncio.sleep(backoff.pause())
 
-    async def _turn(self) -> None:
+    async def _wait_for_rate_limit(self) -> None:
         while True:
             pause_seconds = self._pace.take(self._clock())
             if not pause_seconds:
                 return
             await asyncio.sleep(pause_seconds)
 
-    async def _attempt(self, one: _Attended) -> None:
+    async def _attempt(self, tracked: _TrackedSocket) -> None:
         async with connected(
-            one.socket, trusted_users=self._trusted_users, deadline_seconds=self._deadline_seconds
+            tracked.socket, trusted_users=self._trusted_users, deadline_seconds=self._deadline_seconds
         ) as connection:
-            if one.plugin is None:
+            if tracked.plugin is None:
                 info = await connection.info()
                 if refused := refusal(info):
-                    self._trouble(one, refused, kind=refused)
-                    one.settled = True
+                    self._report_problem(tracked, refused, kind=refused)
+                    tracked.settled = True
                     return
-                one.plugin = self._plugin(one, info)
-                self._on_plugin(one.plugin)
+                tracked.plugin = self._plugin(tracked, info)
+                self._on_plugin(tracked.plugin)
             await connection.tell_registered()
-        one.settled = True
-        one.trouble = ""
-        self._troubles.over(one.socket.name)
+        tracked.settled = True
+        tracked.trouble = ""
+        self._troubles.forget(tracked.socket.name)
 
-    def _plugin(self, one: _Attended, info: pb.PluginInfo) -> RegisteredPlugin:
+    def _plugin(self, tracked: _TrackedSocket, info: pb.PluginInfo) -> RegisteredPlugin:
         """Return the plugin with the endpoint at which it will be called.
 
         The plugin's registration socket is used instead of the endpoint that it names, if that endpoint is
         missing, or already belongs to another registered plugin. Some vendor plugins serve only one client.
         """
-        path = one.socket.path
-        endpoint = path.with_name(endpoint_name(info, one.socket))
-        others = {other.plugin.endpoint for other in self._attended.values() if other.plugin is not None}
+        path = tracked.socket.path
+        endpoint = path.with_name(endpoint_name(info, tracked.socket))
+        others = {other.plugin.endpoint for other in self._tracked.values() if other.plugin is not None}
         if endpoint != path and (endpoint in others or not is_trusted_socket(endpoint, self._trusted_users)):
             unused = f"its endpoint {shown(info.endpoint)} is not used"
-            self._unused_endpoints.say(one.socket.name, unused, kind="")
+            self._unused_endpoints.report(tracked.socket.name, unused, kind="")
             endpoint = path
-        return RegisteredPlugin(ResourceName(info.name), endpoint, path, one.socket.identity)
+        return RegisteredPlugin(ResourceName(info.name), endpoint, path, tracked.socket.identity)
 
-    def _leave_out(self, troubles: Mapping[str, str]) -> None:
-        self._left_out = troubles
+    def _report_ignored(self, troubles: Mapping[str, str]) -> None:
+        self._ignored = troubles
         for kind, reason in troubles.items():
-            self._troubles.say(str(self._directory), reason, kind=kind)
+            self._troubles.report(str(self._directory), reason, kind=kind)
 
-    def _trouble(self, one: _Attended, reason: str, *, kind: str) -> None:
-        one.trouble = reason
-        self._troubles.say(one.socket.name, reason, kind=kind)
+    def _report_problem(self, tracked: _TrackedSocket, reason: str, *, kind: str) -> None:
+        tracked.trouble = reason
+        self._troubles.report(tracked.socket.name, reason, kind=kind)

@@ -106,21 +106,21 @@ class VendorConnection:
                 )
             ]
         )
-        answer = await self._call(
+        response = await self._call(
             "GetPreferredAllocation",
             request,
             pb.PreferredAllocationResponse(),
             timeout_seconds=timeout_seconds,
         )
-        if not answer.container_responses:
+        if not response.container_responses:
             # The kubelet also treats this as no preference (``callGetPreferredAllocationIfAvailable``).
             return []
-        return cast(list[DeviceId], list(answer.container_responses[0].deviceIDs))
+        return cast(list[DeviceId], list(response.container_responses[0].deviceIDs))
 
-    async def _call(self, method: str, request: Message, answer: _M, *, timeout_seconds: float) -> _M:
+    async def _call(self, method: str, request: Message, response: _M, *, timeout_seconds: float) -> _M:
         """Return the response. Raises ``PeerError`` if the call fails or the kubelet would reject it."""
         raw = await answer_of(self._calls[method](request, timeout=timeout_seconds), what=method)
         what = f"{method}: the response of {self._name}"
         if len(raw) > LIST_LIMIT_BYTES:
             raise too_large(f"{len(raw)} bytes: the kubelet's limit is {LIST_LIMIT_BYTES}", what=what)
-        return parsed(answer, raw, what=what)
+        return parsed(response, raw, what=what)

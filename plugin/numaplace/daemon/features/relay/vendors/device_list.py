@@ -18,7 +18,7 @@ from numaplace.core.model.names import DeviceId
 REMEMBERED_BYTES = 256 * 1024
 """The devices of a larger message are not cached, because each of 64 plugins could send one."""
 
-_Read = tuple[Device | None, bool]
+_Decoded = tuple[Device | None, bool]
 """A decoded device, or ``None`` if its id is empty; and whether all its NUMA nodes exist."""
 
 
@@ -39,8 +39,8 @@ class VendorLists:
 
     def __init__(self) -> None:
         self._known_nodes: frozenset[int] = frozenset()
-        self._last: dict[bytes, _Read] = {}
-        self._before: dict[bytes, _Read] = {}
+        self._last: dict[bytes, _Decoded] = {}
+        self._before: dict[bytes, _Decoded] = {}
 
     def read(self, message: bytes, *, known_nodes: Collection[int]) -> VendorList | str:
         """Return the devices, or the reason why the whole message is rejected.
@@ -61,43 +61,45 @@ class VendorLists:
             parsed = pb.ListAndWatchResponse.FromString(message)
         except DecodeError as error:
             return f"a list that cannot be decoded: {error}"
-        given = self._given(parsed, frozenset(known_nodes))
+        listed = self._decode_devices(parsed, frozenset(known_nodes))
         if len(message) > REMEMBERED_BYTES:
             self._last = {}
-        found = {device.id: device for device, _ in given if device is not None}
-        empty = sum(device is None for device, _ in given)
+        found = {device.id: device for device, _ in listed if device is not None}
+        empty = sum(device is None for device, _ in listed)
         repairs = {
-            "unknown NUMA nodes": sum(not all_there for _, all_there in given),
+            "unknown NUMA nodes": sum(not all_nodes_exist for _, all_nodes_exist in listed),
             "empty ids": empty,
-            "duplicate ids": len(given) - empty - len(found),
+            "duplicate ids": len(listed) - empty - len(found),
         }
         return VendorList(
             tuple(found.values()), tuple(f"{count} {what}" for what, count in repairs.items() if count)
         )
 
-    def _given(self, message: pb.ListAndWatchResponse, known_nodes: frozenset[int]) -> Sequence[_Read]:
+    def _decode_devices(
+        self, message: pb.ListAndWatchResponse, known_nodes: frozenset[int]
+    ) -> Sequence[_Decoded]:
         if known_nodes != self._known_nodes:
             self._known_nodes, self._last, self._before = known_nodes, {}, {}
         last, before = self._last, self._before
-        now: dict[bytes, _Read] = {}
-        given = []
+        now: dict[bytes, _Decoded] = {}
+        listed = []
         for one in message.devices:
-            form = one.SerializeToString()
-            read = now[form] = last.get(form) or before.get(form) or _read(one, known_nodes)
-            given.append(read)
+            encoded = one.SerializeToString()
+            read = now[encoded] = last.get(encoded) or before.get(encoded) or _decode_device(one, known_nodes)
+            listed.append(read)
         self._last, self._before = now, last
-        return given
+        return listed
 
 
-def _read(message: pb.Device, known_nodes: frozenset[int]) -> _Read:
+def _decode_device(message: pb.Device, known_nodes: frozenset[int]) -> _Decoded:
     if not message.ID:
         return None, True
-    nodes, all_there = _nodes(message.topology.SerializeToString(), known_nodes)
-    return Device(cast(DeviceId, message.ID), nodes, healthy=message.health == HEALTHY), all_there
+    nodes, all_nodes_exist = _nodes(message.topology.SerializeToString(), known_nodes)
+    return Device(cast(DeviceId, message.ID), nodes, healthy=message.health == HEALTHY), all_nodes_exist
 
 
 @lru_cache(maxsize=256)
 def _nodes(topology: bytes, known_nodes: frozenset[int]) -> tuple[tuple[int, ...], bool]:
     """Return the NUMA nodes that exist, and whether all do. Cached, because many devices share a topology."""
-    given = {node.ID for node in pb.TopologyInfo.FromString(topology).nodes}
-    return tuple(sorted(given & known_nodes)), given <= known_nodes
+    listed = {node.ID for node in pb.TopologyInfo.FromString(topology).nodes}
+    return tuple(sorted(listed & known_nodes)), listed <= known_nodes

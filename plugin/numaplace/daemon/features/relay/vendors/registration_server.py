@@ -125,16 +125,16 @@ class RegistrationServer:
         except RuntimeError as error:
             raise PeerError(f"{bound}: {error}", code="UNAVAILABLE") from error
         async with serving(server):
-            ours = socket_identity(bound)
+            own_identity = socket_identity(bound)
             bound.rename(path)
             self._listening = True
             remove_leftovers(path, prefix=OWN_PREFIX)
             try:
-                while socket_identity(path) == ours:
-                    await self._look_again()
+                while socket_identity(path) == own_identity:
+                    await self._wait_for_change()
             finally:
                 self._listening = False
-                if socket_identity(path) == ours:
+                if socket_identity(path) == own_identity:
                     with suppress(OSError):
                         path.unlink()
 
@@ -144,12 +144,12 @@ class RegistrationServer:
         if socket_identity(path) is not None and not foreign_listener(path):
             self._on_lost()
             while socket_identity(path) is not None and not foreign_listener(path):
-                await self._look_again()
+                await self._wait_for_change()
         # The whole directory may have been removed.
         make_private(self._directory)
         self._directories.follow(self._directory, self._on_change)
 
-    async def _look_again(self) -> None:
+    async def _wait_for_change(self) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(POLL_SECONDS):
                 await self._changed.wait()
