@@ -63,7 +63,7 @@ class Host:
         return frozenset[int]().union(*(self.cpus.get(node, ()) for node in nodes_of(mask)))
 
     def mask_of(self, cpus: frozenset[int]) -> int:
-        return mask_of(node for node, has in self.cpus.items() if has & cpus)
+        return mask_of(node for node, node_cpus in self.cpus.items() if node_cpus & cpus)
 
     def memory_of(self, mask: int) -> int:
         return sum(self.memory_bytes.get(node, 0) for node in nodes_of(mask))
@@ -140,9 +140,9 @@ def follow_cpus(
     alone.
     """
     mask = host.mask_of(cpus)
-    is_alone = need.milli_cpus == 1000 * len(cpus)
+    is_exclusive = need.milli_cpus == 1000 * len(cpus)
     is_everywhere = host.cpus_of(mask) == host.all_cpus
-    if not is_alone or is_everywhere or not has_memory(host, mask, need=need, others=others):
+    if not is_exclusive or is_everywhere or not has_memory(host, mask, need=need, others=others):
         return LeftAlone.OTHERS
     return Pinned(mask, cpus, need, in_memory=True, given=True, gpu_memory_nodes=host.gpu_memory_nodes)
 
@@ -167,10 +167,10 @@ def _has_hugepages(host: Host, mask: int, *, need: Need, others: Collection[Pinn
     unbound memory count too. For example, on two NUMA nodes with 16 pages each, an unbound container with 24
     pages empties one NUMA node, and takes 8 pages of the other.
     """
-    rivals = [one.need for one in others if not one.in_memory or one.mask & mask]
+    competing = [one.need for one in others if not one.in_memory or one.mask & mask]
     for name, wanted in need.hugepages.items():
         capacity = sum(host.hugepages.get(node, {}).get(name, 0) for node in nodes_of(mask))
-        if wanted + sum(rival.hugepages.get(name, 0) for rival in rivals) > capacity:
+        if wanted + sum(rival.hugepages.get(name, 0) for rival in competing) > capacity:
             return False
     return True
 
@@ -182,7 +182,7 @@ def largest_load(mask: int, loads: Iterable[tuple[int, int, int]]) -> float:
     the mask's NUMA nodes.
     """
     taken = dict.fromkeys(nodes_of(mask), 0.0)
-    for of, amount, capacity in loads:
-        for node in nodes_of(of & mask):
+    for load_mask, amount, capacity in loads:
+        for node in nodes_of(load_mask & mask):
             taken[node] += amount / capacity if capacity else 1.0
     return max(taken.values())

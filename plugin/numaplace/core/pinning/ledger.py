@@ -73,11 +73,11 @@ class Ledger:
     ) -> Ledger:
         """Return the ledger with exactly these holdings of the pod."""
         others = {key: one for key, one in self.holdings.items() if key[0] != pod}
-        mine = {(pod, name): one for name, one in holdings.items()}
+        of_pod = {(pod, name): one for name, one in holdings.items()}
         planned = {one: since for one, since in self.planned_at.items() if one != pod}
-        if planned_at_seconds is not None and not any(one.created for one in mine.values()):
+        if planned_at_seconds is not None and not any(one.created for one in of_pod.values()):
             planned[pod] = planned_at_seconds
-        return Ledger(others | mine, planned)
+        return Ledger(others | of_pod, planned)
 
     def created(self, pod: PodUid, container: str) -> Ledger:
         """Mark the container as created by the runtime, so that its pod is no longer only planned."""
@@ -103,8 +103,10 @@ class Ledger:
             return self
         keys = set(keys)
         holdings = {key: one for key, one in self.holdings.items() if key not in keys}
-        left = {pod for pod, _ in holdings}
-        return Ledger(holdings, {pod: since for pod, since in self.planned_at.items() if pod in left})
+        remaining_pods = {pod for pod, _ in holdings}
+        return Ledger(
+            holdings, {pod: since for pod, since in self.planned_at.items() if pod in remaining_pods}
+        )
 
 
 EMPTY = Ledger()

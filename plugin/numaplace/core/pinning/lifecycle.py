@@ -66,18 +66,18 @@ def reserve(
     Reject the pod if the plan has a ``refusal``; otherwise keep the plan's ledger.
     """
     finished = {earlier.name for earlier in _before(pod, container) if earlier.kind is ContainerKind.INIT}
-    plain = {
+    without_resources = {
         other.name
         for other in pod.in_order
         if other.name != container
         and not is_pinned(allocator, pod, other)
         and devices.keys().isdisjoint(other.limits)
     }
-    ledger, rest = _without_reservation(ledger, pod), _without(pod, finished | plain)
+    ledger, remaining = _without_reservation(ledger, pod), _without(pod, finished | without_resources)
     planned = plan(
         allocator,
         ledger,
-        rest,
+        remaining,
         devices=devices,
         held=held,
         at_seconds=at_seconds,

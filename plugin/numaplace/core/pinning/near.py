@@ -47,8 +47,8 @@ class NearCpus(StatefulProvider[CpuState]):
         state, cpu, key = self.state, self._allocator.cpu, (pod.uid, container.name)
         wanted, reusable = exclusive_cpus(pod, container), state.reusable(pod.uid)
         available = usable_cpus(self._allocator, cpu.available_bits(state) | reusable)
-        is_open = 0 < wanted <= available.bit_count() and key not in state.assigned_bits
-        if not is_open or not (leaders := self._devices.leaders(container)):
+        can_assign = 0 < wanted <= available.bit_count() and key not in state.assigned_bits
+        if not can_assign or not (leaders := self._devices.leaders(container)):
             super().allocate(pod, container, affinity)
             return
         cpu.check_smt_alignment(state, wanted)
@@ -58,8 +58,8 @@ class NearCpus(StatefulProvider[CpuState]):
             self._allocator, wanted, leaders=leaders, free_bits=available, contested=self._devices.contested
         )
         for node, count in shares.items():
-            there = replace(state, default_bits=free[node])
-            bits |= cpu.choose(there, count, 1 << node, reusable=reusable & free[node])
+            on_node = replace(state, default_bits=free[node])
+            bits |= cpu.choose(on_node, count, 1 << node, reusable=reusable & free[node])
         leave = container.kind is ContainerKind.INIT
         self.state = state.with_assigned(key, bits).with_reuse(pod.uid, bits, leave=leave)
 
@@ -86,31 +86,31 @@ def divide_cpus(
     numa, core = cpu.topology.numa, cpu.topology.cpus_per_core
     has_core_for_each = wanted + held_bits.bit_count() >= core * len(leaders)
     step = core if cpu.options.full_pcpus_only or has_core_for_each else 1
-    left = {node: (free_bits & bits).bit_count() for node, bits in numa.items() if free_bits & bits}
+    free_counts = {node: (free_bits & bits).bit_count() for node, bits in numa.items() if free_bits & bits}
     held = Counter({node: (held_bits & bits).bit_count() for node, bits in numa.items()})
     taken = held.copy()
 
-    def supply(node: int) -> tuple[float, ...]:
+    def cores_per_device(node: int) -> tuple[float, ...]:
         # A partial core does not count, so a resize completes that core before it uses another NUMA node.
         return taken[node] // step / leaders[node], -leaders[node], node
 
     def remoteness(node: int) -> tuple[int, ...]:
         # Prefer near NUMA nodes, then those without devices for later pods, then those already in use.
         nearest = min(distance(one, node) for one in leaders)
-        return nearest, contested >> node & 1, -taken[node], -left[node]
+        return nearest, contested >> node & 1, -taken[node], -free_counts[node]
 
     while wanted:
-        if local := leaders.keys() & left.keys():
-            node = min(local, key=supply)
+        if local := leaders.keys() & free_counts.keys():
+            node = min(local, key=cores_per_device)
         else:
-            node = min(left, key=remoteness)
+            node = min(free_counts, key=remoteness)
         rest_of_core = step - taken[node] % step
-        count = min(rest_of_core, wanted, left[node])
+        count = min(rest_of_core, wanted, free_counts[node])
         taken[node] += count
-        left[node] -= count
+        free_counts[node] -= count
         wanted -= count
-        if not left[node]:
-            del left[node]
+        if not free_counts[node]:
+            del free_counts[node]
     return taken - held
 
 

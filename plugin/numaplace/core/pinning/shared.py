@@ -33,7 +33,11 @@ def shared_beside(
         holding, mask = ledger.holdings.get(key), nodes_beside(masks)
         if (holding is not None and (holding.cpu_bits or holding.foreign)) or cpus_in(mask) in (0, pool):
             continue
-        loads = ((of, milli, 1000 * cpus_in(of).bit_count()) for of, milli in requested.items() if of & mask)
+        loads = (
+            (other_mask, milli, 1000 * cpus_in(other_mask).bit_count())
+            for other_mask, milli in requested.items()
+            if other_mask & mask
+        )
         if largest_load(mask, loads) + milli_cpus / (1000 * cpus_in(mask).bit_count()) <= 1:
             found[key] = cpus_in(mask)
             requested[mask] = requested.get(mask, 0) + milli_cpus

@@ -28,7 +28,7 @@ _WORKLOAD = "target.workload.openshift.io/"
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class ReportedContainers:
     """The runtime's containers, divided by how current their resources are.
 
     Those in ``now`` have their current resources. For those in ``old``, only the resources at creation are
@@ -39,25 +39,27 @@ class Shown:
     old: Sequence[Container] = ()
 
 
-async def as_they_run(runtime: Runtime, containers: Sequence[Container], *, sysfs: Path) -> Shown:
+async def as_they_run(
+    runtime: Runtime, containers: Sequence[Container], *, sysfs: Path
+) -> ReportedContainers:
     """Return the containers with their current resources, from the cgroups if the runtime forgets updates."""
     if not runtime.forgets_updates:
-        return Shown(containers)
-    return await in_thread(partial(_look, sysfs, containers), name="cgroups of containers")
+        return ReportedContainers(containers)
+    return await in_thread(partial(_read_cgroups, sysfs, containers), name="cgroups of containers")
 
 
-def _look(sysfs: Path, containers: Sequence[Container]) -> Shown:
+def _read_cgroups(sysfs: Path, containers: Sequence[Container]) -> ReportedContainers:
     now, old = [], []
     for one in containers:
         limits = read_limits(sysfs, cgroup_of(one.cgroups_path))
         if limits is None:
             old.append(one)
         else:
-            now.append(replace(one, resources=_with(one, limits)))
-    return Shown(now, old)
+            now.append(replace(one, resources=_with_cgroup_limits(one, limits)))
+    return ReportedContainers(now, old)
 
 
-def _with(container: Container, now: Limits) -> Resources:
+def _with_cgroup_limits(container: Container, now: Limits) -> Resources:
     """Return a container's resources, updated from its cgroup.
 
     The kernel does not store the CPU shares exactly, so they are derived. If the request equalled the limit
@@ -86,30 +88,32 @@ def is_partitioned(pod: Pod) -> bool:
     return any(name.startswith(_WORKLOAD) for name in pod.annotations)
 
 
-def since_creation(shown: Shown) -> list[Container]:
+def since_creation(reported: ReportedContainers) -> list[Container]:
     """Return all containers, with a best guess of the exclusive CPUs of those whose cgroup is unreadable.
 
     Such a container may have released CPUs since its creation, and newer containers may have got them. So it
     keeps only those of its original CPUs that no other container is known to have, and no newer one was
     created with.
     """
-    found = list(shown.now)
-    taken = frozenset[int]().union(*(parse_cpulist(one.resources.cpus) for one in found if _is_alone(one)))
-    for one in sorted(shown.old, key=_created_at, reverse=True):
-        if not _is_alone(one):
+    found = list(reported.now)
+    taken = frozenset[int]().union(
+        *(parse_cpulist(one.resources.cpus) for one in found if _had_exclusive_cpus(one))
+    )
+    for one in sorted(reported.old, key=_created_at, reverse=True):
+        if not _had_exclusive_cpus(one):
             found.append(one)
             continue
-        left = parse_cpulist(one.resources.cpus) - taken
-        taken |= left
+        remaining = parse_cpulist(one.resources.cpus) - taken
+        taken |= remaining
         # A container without any CPUs left loses its annotation, so that it is placed again.
-        annotations = one.annotations if left else {}
+        annotations = one.annotations if remaining else {}
         found.append(
-            replace(one, resources=replace(one.resources, cpus=ranges(left)), annotations=annotations)
+            replace(one, resources=replace(one.resources, cpus=ranges(remaining)), annotations=annotations)
         )
     return found
 
 
-def _is_alone(container: Container) -> bool:
+def _had_exclusive_cpus(container: Container) -> bool:
     """Return whether the container was created with exclusive CPUs."""
     holding = from_annotation(container.annotations.get(ANNOTATION, ""))
     return holding is not None and holding.cpu_bits != 0

@@ -122,7 +122,7 @@ class DeviceNodes:
 
         The leading devices are those that its CPUs follow: its GPUs, or all its devices if it has no GPU.
         """
-        blocks = self._listed(pod, container) or self._written.get((pod.uid, container), ())
+        blocks = self._listed(pod, container) or self._in_checkpoint.get((pod.uid, container), ())
         claimed = self._claimed((pod.namespace, pod.name), pod.uid).containers.get(container, ())
         if not blocks and not claimed:
             return ()
@@ -142,7 +142,7 @@ class DeviceNodes:
     def for_plan(self, spec: requested.Pod) -> tuple[Devices, HeldDevices]:
         """Return the devices for ``core.pinning.plan``: those of the pod's resources, and those it holds."""
         state = self._node.now
-        blocks = {name: found for (uid, name), found in self._written.items() if uid == spec.uid}
+        blocks = {name: found for (uid, name), found in self._in_checkpoint.items() if uid == spec.uid}
         for use in state.listed.entries.get(spec.key, ()):
             blocks |= {container.name: container.devices for container in use.containers}
         for name, claimed in self._claimed(spec.key, spec.uid).containers.items():
@@ -223,5 +223,5 @@ class DeviceNodes:
         return found if found.uid == uid else PodClaims(uid, problem=NO_API_SERVER)
 
     @property
-    def _written(self) -> WrittenDevices:
+    def _in_checkpoint(self) -> WrittenDevices:
         return self._checkpoint.containers or {}

@@ -57,7 +57,7 @@ SPEC_SECONDS = 0.2
 SYNCHRONIZE_SECONDS = 0.8
 """The time budget of Synchronize. After it, the remaining containers get CPUs without a full plan."""
 TICK_SECONDS = 0.5
-HURRY_SECONDS = 10.0
+LIST_OFTEN_SECONDS = 10.0
 """For this long after a pod's last process has exited, each tick requests a PodResources List."""
 VERIFY_SECONDS = 5.0
 """The interval at which updated containers' cgroups are read, and lost updates are sent again."""
@@ -96,7 +96,7 @@ class ExclusiveCpus(Plugin):
         self._starts = FailedStarts()
         self._sent: Ledger | None = None
         self._lends = False
-        self._hurry_until_seconds = 0.0
+        self._list_often_until_seconds = 0.0
         self._wake = asyncio.Event()
 
     @property
@@ -120,7 +120,7 @@ class ExclusiveCpus(Plugin):
         sandbox_of = self.holdings.lives.sandbox_of
         beside = self._running.beside(self._effective())
         return [
-            self.holdings.shown(pod, name, holding, beside_bits=beside.get((uid, name), 0))
+            self.holdings.describe(pod, name, holding, beside_bits=beside.get((uid, name), 0))
             for (uid, name), holding in {**dict.fromkeys(beside, Holding()), **self.ledger.holdings}.items()
             if not holding.foreign
             and (holding.cpu_bits or holding.memory or (uid, name) in beside)
@@ -154,8 +154,8 @@ class ExclusiveCpus(Plugin):
     ) -> Sequence[Update]:
         """Rebuild the ledger from the running containers, and pin those that started without numaplace."""
         until_seconds = self._clock() + SYNCHRONIZE_SECONDS
-        shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
-        found = with_their_pods(pods, since_creation(shown))
+        reported = await as_they_run(runtime, containers, sysfs=self._sysfs)
+        found = with_their_pods(pods, since_creation(reported))
         until = asyncio.get_running_loop().time() + WAIT_SECONDS
         await self._devices.refresh([(pod, container.name) for pod, container in found], always=True)
         await self._read_specs(pods, until=until)
@@ -176,7 +176,7 @@ class ExclusiveCpus(Plugin):
             holdings.ledger = Ledger({running.key: self._foreign(running) for running in pinned})
             return ()
         await in_slices(self._restoring(pods, found, until_seconds=until_seconds))
-        old = {container.id for container in shown.old}
+        old = {container.id for container in reported.old}
         for running in self._running.by_id.values():
             # containerd reports the last cpuset that it was sent. If it or numaplace exited just then, the
             # kernel may have another one, so the cpuset is sent again.
@@ -189,7 +189,7 @@ class ExclusiveCpus(Plugin):
     async def create_container(self, pod: Pod, container: Container) -> Created:
         former = self._running.of_pod(PodUid(pod.uid)).get(container.name)
         if former is not None and not former.started:
-            self._starts.made_again(former.key)
+            self._starts.recreated(former.key)
         self.holdings.lives.runs_in(pod)
         # Record the container first. If this response is late, the next one then corrects its cpuset.
         running = self._running.add(pod, container)
@@ -230,7 +230,7 @@ class ExclusiveCpus(Plugin):
             return Adjustment(annotations={ANNOTATION: to_annotation(Holding(foreign=True))})
         if running.cpus:
             # Another numaplace daemon has already pinned it. A second cpuset would make the creation fail.
-            await self._take_up(running, container)
+            await self._adopt(running, container)
             return Adjustment()
         spec, known = self._spec(pod, container), known_spec(pod, self._pods.specs)
         is_pinned, before = holdings.is_pinned(spec, running.name), (known, self._node.now.listed)
@@ -258,10 +258,10 @@ class ExclusiveCpus(Plugin):
         )
 
     def _report_pinned(self, running: Running, holding: Holding, beside_bits: int) -> None:
-        shown = self.holdings.shown(running.pod, running.name, holding, beside_bits=beside_bits)
+        pinned = self.holdings.describe(running.pod, running.name, holding, beside_bits=beside_bits)
         if self._devices.has_unlocated_claims(running.pod):
-            shown = replace(shown, why=f"{shown.why}; its claims were not considered")
-        self._report.pinned(shown, event=not running.degraded)
+            pinned = replace(pinned, why=f"{pinned.why}; its claims were not considered")
+        self._report.pinned(pinned, event=not running.degraded)
 
     async def start_container(self, pod: Pod, container: Container) -> None:
         running = self._running.by_id.get(container.id)
@@ -271,7 +271,7 @@ class ExclusiveCpus(Plugin):
             running = self._running.add(pod, container)
             self._running.start(running)
             if not self._others_pin():
-                await self._take_up(running, container)
+                await self._adopt(running, container)
         elif running.frozen:
             running.frozen = False
             self._running.start(running)
@@ -308,7 +308,9 @@ class ExclusiveCpus(Plugin):
             if running.follows:
                 self._sent = None
             if not had and self.holdings.cpu_bits(running):
-                self._report.pinned(self.holdings.shown(pod, running.name, self.ledger.holdings[running.key]))
+                self._report.pinned(
+                    self.holdings.describe(pod, running.name, self.ledger.holdings[running.key])
+                )
         resources = after_update(running.container.resources, requested)
         running.container = replace(running.container, resources=resources)
         if requested.cpu_quota:
@@ -329,7 +331,7 @@ class ExclusiveCpus(Plugin):
         if (ended := self._running.remove(container.id)) is not None:
             if not ended.started:
                 self._starts.ended(ended.key, container)
-            self._hurry(ended.key[0])
+            self._list_often_if_idle(ended.key[0])
 
     async def stop_pod(self, pod: Pod) -> None:
         for running in [*self._running.of_pod(PodUid(pod.uid)).values()]:
@@ -337,7 +339,7 @@ class ExclusiveCpus(Plugin):
                 self._running.remove(running.id)
         self.holdings.lives.stopped(pod)
         self.holdings.release_ended()
-        self._hurry(PodUid(pod.uid))
+        self._list_often_if_idle(PodUid(pod.uid))
         self._wake.set()
 
     async def remove_pod(self, pod: Pod) -> None:
@@ -352,7 +354,7 @@ class ExclusiveCpus(Plugin):
             with suppress(TimeoutError):
                 async with asyncio.timeout(TICK_SECONDS):
                     await self._wake.wait()
-            if not self._wake.is_set() and self._clock() < self._hurry_until_seconds:
+            if not self._wake.is_set() and self._clock() < self._list_often_until_seconds:
                 await self._list_if_any_idle()
             self._wake.clear()
             if self._clock() >= verify_at_seconds:
@@ -426,9 +428,9 @@ class ExclusiveCpus(Plugin):
         if self.holdings.idle_pods - {but}:
             await self._devices.refresh((), always=True)
 
-    def _hurry(self, uid: PodUid) -> None:
+    def _list_often_if_idle(self, uid: PodUid) -> None:
         if uid in self.holdings.idle_pods:
-            self._hurry_until_seconds = self._clock() + HURRY_SECONDS
+            self._list_often_until_seconds = self._clock() + LIST_OFTEN_SECONDS
 
     def _spec(self, pod: Pod, container: Container) -> requested.Pod:
         # A resize can give a container the same CPU shares as its pod. If it has exclusive CPUs, that must
@@ -464,7 +466,7 @@ class ExclusiveCpus(Plugin):
             return replace(found, annotated=Holding(foreign=True))
         return found
 
-    async def _take_up(self, running: Running, container: Container) -> None:
+    async def _adopt(self, running: Running, container: Container) -> None:
         """Add a container to the ledger although this daemon has not set its cpuset."""
         pod, frozen, running.frozen = running.pod, running.frozen, True
         try:

@@ -117,13 +117,13 @@ class PinningFeature(Feature):
         host = await read_host(self._config, self._kubelet, None)
         self._plugin = None
         while True:
-            if await self._use(host):
+            if await self._configure_plugin(host):
                 async with asyncio.TaskGroup() as group:
                     serving = group.create_task(self._serve())
-                    while await self._use(host := await self._changed(host)):
+                    while await self._configure_plugin(host := await self._wait_for_host_change(host)):
                         pass
                     serving.cancel()
-            host = await self._changed(host)
+            host = await self._wait_for_host_change(host)
 
     async def until_connected(self) -> None:
         """Wait until new containers are pinned from their start, for ``CONNECT_SECONDS`` at most."""
@@ -135,7 +135,7 @@ class PinningFeature(Feature):
     def _rescan_seconds(self) -> float:
         return self.services.config().rescan_interval_seconds
 
-    async def _changed(self, host: HostState) -> HostState:
+    async def _wait_for_host_change(self, host: HostState) -> HostState:
         while True:
             await asyncio.sleep(self._rescan_seconds)
             if (now := await read_host(self._config, self._kubelet, host)) != host:
@@ -168,7 +168,7 @@ class PinningFeature(Feature):
                     changed = changed + 1 if self._others_pin() != pinned_by else 0
                 connection.cancel()
 
-    async def _use(self, host: HostState) -> bool:
+    async def _configure_plugin(self, host: HostState) -> bool:
         """Create the plugin, or update it for a changed host. Return false if the settings do not fit."""
         config, services, sysfs = self._config, self.services, self._config.host.sysfs
         if config.nri.mode is NriMode.FOLLOW:
@@ -209,18 +209,18 @@ class PinningFeature(Feature):
         return True
 
     def _kubelet_pins_cpus(self) -> bool:
-        seen = self.services.state.now.observation
-        return seen is not None and bool(seen.allocatable.cpus)
+        observation = self.services.state.now.observation
+        return observation is not None and bool(observation.allocatable.cpus)
 
     def _others_pin(self) -> str:
         """Return why numaplace must leave CPUs and memory to the kubelet, or an empty string.
 
         If both managed them, the kubelet would keep overwriting numaplace's cpusets.
         """
-        seen = self.services.state.now.observation
+        observation = self.services.state.now.observation
         if self._kubelet_pins_cpus():
             return "the kubelet's CPU manager is static"
-        if seen is not None and seen.allocatable.memory:
+        if observation is not None and observation.allocatable.memory:
             return "the kubelet's memory manager is Static"
         settings = self._kubelet
         if settings is not None and settings.policy != PolicyName.NONE:
@@ -271,9 +271,9 @@ class PinningFeature(Feature):
             counts.update(dict.fromkeys(Degraded, 0))
             counts.update(container.reason for container in self._plugin.degraded)
         self.services.metrics.nri.set_degraded(counts)
-        stands_back = self._config.nri.mode is NriMode.EXCLUSIVE and bool(self._others_pin())
+        kubelet_manages = self._config.nri.mode is NriMode.EXCLUSIVE and bool(self._others_pin())
         self.services.metrics.nri.set_inactive(
-            {Inactive.SETTINGS: self._unusable, Inactive.KUBELET: stands_back}
+            {Inactive.SETTINGS: self._unusable, Inactive.KUBELET: kubelet_manages}
         )
 
 

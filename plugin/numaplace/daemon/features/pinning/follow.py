@@ -47,7 +47,7 @@ class _Follower:
         return (self.pod.uid, self.name)
 
     @property
-    def shown(self) -> PinnedContainer:
+    def description(self) -> PinnedContainer:
         pinned = self.pinned
         nodes = nodes_of(pinned.mask) if pinned.in_memory else ()
         why = GIVEN if pinned.given else WHY
@@ -81,7 +81,7 @@ class FollowDevices(Plugin):
 
     @property
     def containers(self) -> Sequence[PinnedContainer]:
-        return [one.shown for one in self._followers.values()]
+        return [one.description for one in self._followers.values()]
 
     @property
     def pool(self) -> Mapping[int, CpuUse]:
@@ -92,8 +92,8 @@ class FollowDevices(Plugin):
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
     ) -> Sequence[Update]:
         """Pin the containers that started without numaplace, if they fit beside those already pinned."""
-        shown = await as_they_run(runtime, containers, sysfs=self._sysfs)
-        found = with_their_pods(pods, (*shown.now, *shown.old))
+        reported = await as_they_run(runtime, containers, sysfs=self._sysfs)
+        found = with_their_pods(pods, (*reported.now, *reported.old))
         await self._devices.refresh([(pod, one.name) for pod, one in found], always=True)
         found = self._with_ownership(found)
         self._followers = {}
@@ -124,7 +124,7 @@ class FollowDevices(Plugin):
         shows that this mode ran last, every cpuset counts as numaplace's, unless it is marked as foreign.
         """
         kubelet_pins = self._kubelet_pins()
-        after_exclusive = any(self._is_as_exclusive_left_it(*pair) for pair in found)
+        after_exclusive = any(self._shows_exclusive_mode(*pair) for pair in found)
         owned = []
         for pod, container in found:
             holding = annotated(pod, container)
@@ -135,7 +135,7 @@ class FollowDevices(Plugin):
             owned.append((pod, replace(container, annotations=annotations)))
         return owned
 
-    def _is_as_exclusive_left_it(self, pod: Pod, container: Container) -> bool:
+    def _shows_exclusive_mode(self, pod: Pod, container: Container) -> bool:
         holding, cpus = annotated(pod, container), parse_cpulist(container.resources.cpus)
         if holding is None or holding.foreign or not cpus or cpus >= self._host.all_cpus:
             return False
@@ -149,21 +149,21 @@ class FollowDevices(Plugin):
         """Give each pinned container the CPUs that its NUMA nodes have now, or all CPUs if they have none."""
         self._host, updates = host, []
         for id_, follower in [*self._followers.items()]:
-            was = follower.pinned
-            cpus = was.cpus if was.given else host.cpus_of(was.mask) - host.isolated
-            now = replace(was, cpus=cpus, gpu_memory_nodes=host.gpu_memory_nodes)
+            previous = follower.pinned
+            cpus = previous.cpus if previous.given else host.cpus_of(previous.mask) - host.isolated
+            now = replace(previous, cpus=cpus, gpu_memory_nodes=host.gpu_memory_nodes)
             if not cpus:
                 del self._followers[id_]
                 self._report.left_alone(follower.pod, follower.name, LeftAlone.NO_TOPOLOGY)
                 updates.append(Update(id_, ranges(host.all_cpus), ranges(host.memory_bytes)))
-            elif now.pinning != was.pinning:
+            elif now.pinning != previous.pinning:
                 self._followers[id_] = replace(follower, pinned=now)
                 updates.append(Update(id_, now.pinning.cpus, now.pinning.mems))
         self._push(updates)
 
     async def create_container(self, pod: Pod, container: Container) -> Created:
         for former in [id_ for id_, one in self._followers.items() if one.key == (pod.uid, container.name)]:
-            self._starts.made_again(self._followers.pop(former).key)
+            self._starts.recreated(self._followers.pop(former).key)
         needs_list = not self._devices.is_announced(pod) and bool(self._devices.of(pod, container.name))
         is_known = await self._devices.refresh([(pod, container.name)], always=needs_list)
         if not container.resources.cpus and self._devices.has_unlocated_claims(pod):
@@ -178,7 +178,7 @@ class FollowDevices(Plugin):
         if isinstance(found, LeftAlone):
             self._report.left_alone(pod, container.name, found)
             return Created()
-        self._note(pod, container, found)
+        self._record_pinned(pod, container, found)
         annotations = {} if found.given else {ANNOTATION: to_annotation(Holding(), WHY)}
         return Created(Adjustment(found.pinning.cpus, _mems(found, container), annotations))
 
@@ -210,10 +210,12 @@ class FollowDevices(Plugin):
     def _resize(self, id_: str, need: Need, *, others: Sequence[Pinned]) -> Sequence[Update]:
         """Record the new request of a container that keeps its CPUs. Unbind memory that no longer fits."""
         host, follower = self._host, self._followers[id_]
-        was = follower.pinned
-        has_grown = need.memory_bytes > was.need.memory_bytes
-        unbinds = was.in_memory and has_grown and not has_memory(host, was.mask, need=need, others=others)
-        now = replace(was, need=need, in_memory=was.in_memory and not unbinds)
+        previous = follower.pinned
+        has_grown = need.memory_bytes > previous.need.memory_bytes
+        unbinds = (
+            previous.in_memory and has_grown and not has_memory(host, previous.mask, need=need, others=others)
+        )
+        now = replace(previous, need=need, in_memory=previous.in_memory and not unbinds)
         self._followers[id_] = replace(follower, pinned=now)
         return (Update(id_, mems=ranges(host.memory_bytes)),) if unbinds else ()
 
@@ -235,7 +237,7 @@ class FollowDevices(Plugin):
         if self._starts.is_given_up((pod.uid, container.name)):
             return LeftAlone.REFUSED
         if container.resources.cpus:
-            return await self._beside_cpus(pod, container)
+            return await self._bind_memory_only(pod, container)
         return self._place(pod, container, masks)
 
     def _place(self, pod: Pod, container: Container, masks: Sequence[int]) -> Pinned | LeftAlone:
@@ -250,34 +252,34 @@ class FollowDevices(Plugin):
             hugepages_of(pod, container, specs=self._specs()),
         )
 
-    async def _beside_cpus(self, pod: Pod, container: Container) -> Pinned | LeftAlone:
+    async def _bind_memory_only(self, pod: Pod, container: Container) -> Pinned | LeftAlone:
         """Bind only the memory of a container whose CPUs another component has set.
 
         The container is left alone if that component has also chosen other memory nodes.
         """
-        host, has = self._host, container.resources
+        host, resources = self._host, container.resources
         others = [one.pinned for one in self._followers.values()]
-        found = follow_cpus(host, parse_cpulist(has.cpus), self._need(pod, container), others)
-        if isinstance(found, Pinned) and has.mems in ("", found.pinning.mems):
+        found = follow_cpus(host, parse_cpulist(resources.cpus), self._need(pod, container), others)
+        if isinstance(found, Pinned) and resources.mems in ("", found.pinning.mems):
             return found
         return LeftAlone.OTHERS
 
     async def _take_over(self, pod: Pod, container: Container, masks: Sequence[int]) -> Sequence[Update]:
         """Track an existing container, and pin it unless it already has the right cpuset."""
         found = self._place(pod, container, masks)
-        has = container.resources
-        is_there = isinstance(found, Pinned) and has.cpus == found.pinning.cpus
-        if has.cpus and not is_there and ANNOTATION not in container.annotations:
-            found = await self._beside_cpus(pod, container)
-            is_there = isinstance(found, Pinned) and has.mems == found.pinning.mems
+        resources = container.resources
+        is_applied = isinstance(found, Pinned) and resources.cpus == found.pinning.cpus
+        if resources.cpus and not is_applied and ANNOTATION not in container.annotations:
+            found = await self._bind_memory_only(pod, container)
+            is_applied = isinstance(found, Pinned) and resources.mems == found.pinning.mems
         if isinstance(found, LeftAlone):
             self._report.left_alone(pod, container.name, found)
-            is_ours = has.cpus and ANNOTATION in container.annotations
+            is_ours = resources.cpus and ANNOTATION in container.annotations
             return (Update(container.id, ranges(self._host.all_cpus)),) if is_ours else ()
-        if is_there:
+        if is_applied:
             self._followers[container.id] = _Follower(pod, container.name, found)
             return ()
-        self._note(pod, container, found)
+        self._record_pinned(pod, container, found)
         return (Update(container.id, found.pinning.cpus, _mems(found, container)),)
 
     async def _keep(self, pod: Pod, container: Container) -> Sequence[Update]:
@@ -292,9 +294,9 @@ class FollowDevices(Plugin):
             return (Update(container.id, ranges(host.all_cpus)),)
         return await self._take_over(pod, container, [mask])
 
-    def _note(self, pod: Pod, container: Container, pinned: Pinned) -> None:
+    def _record_pinned(self, pod: Pod, container: Container, pinned: Pinned) -> None:
         self._followers[container.id] = one = _Follower(pod, container.name, pinned)
-        self._report.pinned(one.shown)
+        self._report.pinned(one.description)
 
 
 def _mems(found: Pinned, container: Container) -> str:

@@ -252,7 +252,7 @@ class Holdings:
         self.fit(running, spec, until_seconds=until_seconds)
         if not had and self.cpu_bits(running):
             self._report.pinned(
-                self.shown(running.pod, running.name, self.ledger.holdings[running.key]), event=False
+                self.describe(running.pod, running.name, self.ledger.holdings[running.key]), event=False
             )
             self.note_late(running, "started without its exclusive CPUs, and was moved to them while it ran")
 
@@ -281,7 +281,7 @@ class Holdings:
                     self.lives.runs_in(pod)
                     self._assign(pod, spec, container.name, until_seconds=until_seconds)
 
-    def shown(self, pod: Pod, name: str, holding: Holding, *, beside_bits: int = 0) -> PinnedContainer:
+    def describe(self, pod: Pod, name: str, holding: Holding, *, beside_bits: int = 0) -> PinnedContainer:
         shares = "which it shares, beside its devices" if beside_bits else "which it shares"
         bits = holding.cpu_bits or beside_bits or shared_bits(self.allocator, self.ledger)
         return PinnedContainer(

@@ -66,7 +66,7 @@ class NriReport:
         self._log = log
         self._metrics = metrics
         self._send = send
-        self._away = TroubleLog(
+        self._disconnected = TroubleLog(
             log,
             "the container runtime is not connected; will retry",
             clock=clock,
@@ -91,7 +91,7 @@ class NriReport:
         self.runtime, self.trouble = runtime, ""
         self.settled.set()
         self._metrics.set_connected(connected=True)
-        self._away.ended()
+        self._disconnected.ended()
         self._log.info("connected to the container runtime", runtime=runtime.name, version=runtime.version)
 
     def disconnected(self, reason: str) -> None:
@@ -99,7 +99,7 @@ class NriReport:
             self._metrics.lost()
         self.runtime, self.trouble = None, reason
         self._metrics.set_connected(connected=False)
-        self._away.happened(reason, reason=reason)
+        self._disconnected.happened(reason, reason=reason)
 
     def unusable(self, reason: str) -> None:
         """Report that numaplace will not connect, because the settings do not fit this node."""
@@ -116,17 +116,17 @@ class NriReport:
     def failed(self, method: str, error: Exception) -> None:
         self._failures.happened(f"{method} {error!r}", exc=error, method=method)
 
-    def pinned(self, one: PinnedContainer, *, event: bool = True) -> None:
-        pod, cpus = one.pod, ranges(one.cpus)
+    def pinned(self, pinned: PinnedContainer, *, event: bool = True) -> None:
+        pod, cpus = pinned.pod, ranges(pinned.cpus)
         self._metrics.container(PINNED)
         self._log.info(
             "pinned",
-            **_names(pod, one.name),
+            **_names(pod, pinned.name),
             cpus=cpus,
-            numa=nodes_of(one.mask),
-            exclusive=one.exclusive,
-            memory=one.memory_nodes,
-            why=one.why,
+            numa=nodes_of(pinned.mask),
+            exclusive=pinned.exclusive,
+            memory=pinned.memory_nodes,
+            why=pinned.why,
         )
         if event and self._send is not None and pod.uid:
             self._send(
@@ -134,9 +134,9 @@ class NriReport:
                     namespace=pod.namespace,
                     pod=pod.name,
                     uid=pod.uid,
-                    container=one.name,
+                    container=pinned.name,
                     reason=EVENT,
-                    message=_sentence(one),
+                    message=_event_message(pinned),
                     identity=cpus,
                 )
             )
@@ -176,9 +176,12 @@ def _names(pod: Pod, container: str) -> dict[str, str]:
     return {"pod": f"{pod.namespace}/{pod.name}", "container": container}
 
 
-def _sentence(one: PinnedContainer) -> str:
-    cpus = "exclusive CPUs" if one.exclusive else "CPUs"
-    text = f"Container {one.name} runs on {cpus} {ranges(one.cpus)} ({numa_text(one.mask)}), {one.why}"
-    if one.memory_nodes:
-        text += f"; its memory comes from {numa_text(mask_of(one.memory_nodes))}"
+def _event_message(pinned: PinnedContainer) -> str:
+    cpus = "exclusive CPUs" if pinned.exclusive else "CPUs"
+    text = (
+        f"Container {pinned.name} runs on {cpus} {ranges(pinned.cpus)} ({numa_text(pinned.mask)}), "
+        f"{pinned.why}"
+    )
+    if pinned.memory_nodes:
+        text += f"; its memory comes from {numa_text(mask_of(pinned.memory_nodes))}"
     return f"{text}."

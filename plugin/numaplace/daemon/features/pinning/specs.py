@@ -44,7 +44,7 @@ def spec_of(pod: Pod, container: Container, specs: Specs, *, listed: Collection[
     """
     uid, known = PodUid(pod.uid), known_spec(pod, specs)
     if known is not None and any(one.name == container.name for one in known.in_order):
-        return _as_given(known if known.uid == uid else replace(known, uid=uid), container)
+        return _with_current_resources(known if known.uid == uid else replace(known, uid=uid), container)
     amounts = amounts_of(container.resources)
     is_guaranteed = (
         known is None
@@ -110,14 +110,14 @@ def limit_quota(resources: Resources) -> int:
     )
 
 
-def after_update(was: Resources, changes: Resources) -> Resources:
+def after_update(previous: Resources, changes: Resources) -> Resources:
     """Return a container's limits after the kubelet's update."""
     return replace(
-        was,
-        cpu_shares=changes.cpu_shares or was.cpu_shares,
-        cpu_quota=changes.cpu_quota or was.cpu_quota,
-        cpu_period=changes.cpu_period or was.cpu_period,
-        memory_limit_bytes=changes.memory_limit_bytes or was.memory_limit_bytes,
+        previous,
+        cpu_shares=changes.cpu_shares or previous.cpu_shares,
+        cpu_quota=changes.cpu_quota or previous.cpu_quota,
+        cpu_period=changes.cpu_period or previous.cpu_period,
+        memory_limit_bytes=changes.memory_limit_bytes or previous.memory_limit_bytes,
     )
 
 
@@ -127,8 +127,8 @@ def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requ
         return spec
 
     def complete(one: requested.Container) -> requested.Container:
-        has = {resource: len(ids) for resource, ids in held.get(one.name, {}).items()}
-        return replace(one, limits={**has, **one.limits})
+        held_counts = {resource: len(ids) for resource, ids in held.get(one.name, {}).items()}
+        return replace(one, limits={**held_counts, **one.limits})
 
     return replace(
         spec,
@@ -159,7 +159,7 @@ def as_found(spec: requested.Pod, pod: Pod, container: Container) -> RunningCont
     )
 
 
-def _as_given(spec: requested.Pod, container: Container) -> requested.Pod:
+def _with_current_resources(spec: requested.Pod, container: Container) -> requested.Pod:
     """Update the known spec, which may be stale, with the container's current resources."""
     known, resources = named(spec, container.name), container.resources
     shares = min(max(known.requests.get(CPU, 0) * SHARES_PER_CPU // 1000, FEWEST_SHARES), MOST_SHARES)

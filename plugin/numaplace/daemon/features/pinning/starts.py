@@ -28,14 +28,14 @@ class FailedStarts:
     def is_given_up(self, key: Key) -> bool:
         return self._failed.get(key, 0) >= TRIES
 
-    def made_again(self, key: Key) -> None:
+    def recreated(self, key: Key) -> None:
         """Count a failed start: a pinned container is being replaced, although it has not ended."""
         self._failed[key] = self._failed.get(key, 0) + 1
 
     def ended(self, key: Key, container: Container) -> None:
         """Record that a pinned container has ended. That is a failed start if it never ran."""
         if container.state in _NEVER_RAN:
-            self.made_again(key)
+            self.recreated(key)
 
     def started(self, key: Key) -> None:
         self._failed.pop(key, None)
