@@ -131,14 +131,14 @@ class _Daemon:
         serving = await self._start(loaded)
         self._warn(loaded)
         try:
-            while (loaded := await self._follow_requests(serving)) is not None:  # type: ignore[assignment]
+            while (loaded := await self._reload_in_place(serving)) is not None:  # type: ignore[assignment]
                 try:
-                    following = await self._start(loaded, former=serving)
+                    successor = await self._start(loaded, former=serving)
                 except InputError as error:
                     self._refused(error)
                     continue
                 self.log.info("starting again with a changed configuration")
-                former, serving = serving, following
+                former, serving = serving, successor
                 await self._retire(former)
                 self._accepted(loaded)
             await serving.node.drain()
@@ -170,7 +170,7 @@ class _Daemon:
         await self.signals.unless_stopped(asyncio.ensure_future(former.node.resources.idle(HANDOVER_SECONDS)))
         await former.context.aclose()
 
-    async def _follow_requests(self, serving: _Serving) -> Loaded | None:
+    async def _reload_in_place(self, serving: _Serving) -> Loaded | None:
         """Apply reloads in place. Return the first that needs a new node, or ``None`` to stop the daemon."""
         while await self.signals.reload_wanted():
             try:

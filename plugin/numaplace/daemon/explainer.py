@@ -12,7 +12,7 @@ from numaplace.core.explain.cause_text import summary
 from numaplace.core.model.pod import Pod
 from numaplace.util.threads import in_thread
 
-REST = 4.0
+PAUSE_FACTOR = 4.0
 """The thread pauses this many times as long as it has worked, so that decisions get the interpreter."""
 
 DENIAL_SECONDS = 0.25
@@ -77,10 +77,10 @@ def _paced(seconds: float) -> Callable[[], bool]:
     def proceed() -> bool:
         nonlocal woke
         now = time.monotonic()
-        rest = REST * (now - woke)
-        if now + rest > end:
+        pause_seconds = PAUSE_FACTOR * (now - woke)
+        if now + pause_seconds > end:
             return False
-        time.sleep(rest)
+        time.sleep(pause_seconds)
         woke = time.monotonic()
         return True
 

@@ -89,20 +89,20 @@ class _Parts:
         return self._paths(["watch"])
 
     def _paths(self, names: list[str]) -> list[Path]:
-        folder = self.directory / OWN_FOLDER / LOCKS_FOLDER
-        paths = [folder / name for name in names]
-        if paths and not folder.is_dir():
-            folder.parent.mkdir(mode=0o700, exist_ok=True)
-            folder.mkdir(mode=0o700, exist_ok=True)
+        locks_directory = self.directory / OWN_FOLDER / LOCKS_FOLDER
+        paths = [locks_directory / name for name in names]
+        if paths and not locks_directory.is_dir():
+            locks_directory.parent.mkdir(mode=0o700, exist_ok=True)
+            locks_directory.mkdir(mode=0o700, exist_ok=True)
         return paths
 
     def have_listener(self) -> bool:
-        own_folder = self.directory / OWN_FOLDER
+        own_directory = self.directory / OWN_FOLDER
         sockets = [
-            (one, f"{prefix}*.sock") for prefix in self.prefixes for one in (self.directory, own_folder)
+            (one, f"{prefix}*.sock") for prefix in self.prefixes for one in (self.directory, own_directory)
         ]
         if "relay-" in self.others:
-            sockets.append((own_folder, KUBELET_SOCKET))
+            sockets.append((own_directory, KUBELET_SOCKET))
         return any(some_listener(*one) for one in sockets)
 
 

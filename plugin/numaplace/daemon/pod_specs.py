@@ -135,14 +135,14 @@ class PodSpecs:
     def _read(self, error: PeerError | None) -> None:
         if error is None:
             self._trouble.ended()
-            self._tell(served=True)
+            self._log_availability(served=True)
             self.on_read()
         elif error.code in NOT_SERVED:
-            self._tell(served=False, reason=str(error))
+            self._log_availability(served=False, reason=str(error))
         elif error.code not in STARTING:
             self._trouble.happened(error.code, reason=str(error))
 
-    def _tell(self, *, served: bool, **fields: str) -> None:
+    def _log_availability(self, *, served: bool, **fields: str) -> None:
         if self._served is not served:
             self._served = served
             what = "is used" if served else "is not served: a normal state before 1.37"

@@ -124,8 +124,8 @@ class _Site:
         self._large_body = asyncio.Lock()
         self._exchange_seconds = exchange_seconds
         self._rendered = {"/metrics": Rendering(self._safely(self._metrics))}
-        for path, look in pages.documents.items():
-            self._rendered[path] = Rendering(self._safely(_document(look, pages.preparations.get(path))))
+        for path, endpoint in pages.documents.items():
+            self._rendered[path] = Rendering(self._safely(_document(endpoint, pages.preparations.get(path))))
 
     def close(self) -> None:
         for page in self._rendered.values():
@@ -152,7 +152,7 @@ class _Site:
                         page = await self._page(request, path, address)
                 except h11.RemoteProtocolError as error:
                     page = _Page(error.error_status_hint, b"this is not a valid request\n")
-                await _answer(client, http, page)
+                await _send_response(client, http, page)
                 if page.status != 200 and http.their_state is h11.SEND_BODY:
                     await _discard_body(client)
 
@@ -235,12 +235,12 @@ class _Site:
 
 
 def _document(
-    look: Callable[[], Callable[[], object]], prepare: Callable[[], Awaitable[None]] | None
+    endpoint: Callable[[], Callable[[], object]], prepare: Callable[[], Awaitable[None]] | None
 ) -> Callable[[], Awaitable[_Page]]:
     async def page() -> _Page:
         if prepare is not None:
             await prepare()
-        write = look()
+        write = endpoint()
         body = await in_thread(lambda: encode(write()), name="page")
         return _Page(200, body + b"\n", "application/json")
 
@@ -283,7 +283,7 @@ async def _discard_body(client: socket.socket) -> None:
             await asyncio.sleep(0)
 
 
-async def _answer(client: socket.socket, http: h11.Connection, page: _Page) -> None:
+async def _send_response(client: socket.socket, http: h11.Connection, page: _Page) -> None:
     loop = asyncio.get_running_loop()
     headers = [
         ("Content-Type", page.content_type),

@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final, Generic, TypeVar
 
-REST: Final = 9.0
+PAUSE_FACTOR: Final = 9.0
 """Each rendering is followed by a pause of this many times its duration.
 
 An endpoint thus takes at most a tenth of the time, unless the pause reaches its limit below.
 """
 
-LONGEST_REST_SECONDS: Final = 1.0
+LONGEST_PAUSE_SECONDS: Final = 1.0
 
 _T = TypeVar("_T")
 
@@ -25,18 +25,18 @@ class Rendering(Generic[_T]):
 
     def __init__(self, render: Callable[[], Awaitable[_T]]) -> None:
         self._render = render
-        self._coming: asyncio.Task[_T] | None = None
+        self._pending: asyncio.Task[_T] | None = None
         self._last: asyncio.Task[_T] | None = None
-        self._rest_until = 0.0
+        self._pause_until = 0.0
 
     async def next(self) -> _T:
-        if self._coming is None:
-            self._coming = asyncio.create_task(self._run(self._last), name="page")
+        if self._pending is None:
+            self._pending = asyncio.create_task(self._run(self._last), name="page")
         # A client that disconnects must not cancel the rendering for the others.
-        return await asyncio.shield(self._coming)
+        return await asyncio.shield(self._pending)
 
     def close(self) -> None:
-        for task in (self._last, self._coming):
+        for task in (self._last, self._pending):
             if task is not None:
                 task.cancel()
 
@@ -44,10 +44,10 @@ class Rendering(Generic[_T]):
         if before is not None:
             await asyncio.wait({before})
         clock = asyncio.get_running_loop().time
-        await asyncio.sleep(self._rest_until - clock())
-        self._last, self._coming = self._coming, None
+        await asyncio.sleep(self._pause_until - clock())
+        self._last, self._pending = self._pending, None
         began = clock()
         try:
             return await self._render()
         finally:
-            self._rest_until = clock() + min(LONGEST_REST_SECONDS, REST * (clock() - began))
+            self._pause_until = clock() + min(LONGEST_PAUSE_SECONDS, PAUSE_FACTOR * (clock() - began))

@@ -217,10 +217,10 @@ def recover(plugin_directory: bytes) -> None:
 
 
 def _recover_if_attached(record: bytes) -> None:
-    own_folder = os.path.dirname(record)
+    own_directory = os.path.dirname(record)
     with suppress(OSError):
-        if record and os.listdir(os.path.join(own_folder, ATTACH_RECORDS)):
-            recover(os.path.dirname(own_folder))
+        if record and os.listdir(os.path.join(own_directory, ATTACH_RECORDS)):
+            recover(os.path.dirname(own_directory))
 
 
 class _Init:

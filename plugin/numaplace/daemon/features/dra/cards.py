@@ -74,15 +74,15 @@ def _by_card(entries: Sequence[SliceDevice]) -> Iterator[tuple[str, list[SliceDe
     for entry in entries:
         driver, pool, name = entry.key
         address = addresses[entry.key] or of_counters.get((driver, pool, entry.counter_set), "")
-        rest = () if address else (pool, entry.counter_set, "" if entry.counter_set else name)
-        groups.setdefault((address, driver, *rest), []).append(entry)
+        fallback_key = () if address else (pool, entry.counter_set, "" if entry.counter_set else name)
+        groups.setdefault((address, driver, *fallback_key), []).append(entry)
     return ((key[0], parts) for key, parts in groups.items())
 
 
 def _address(entry: SliceDevice) -> str:
     for value in entry.addresses:
-        domain, _, rest = str(value).lower().partition(":")
+        domain, _, after_domain = str(value).lower().partition(":")
         # NVML writes the domain with eight digits, sysfs with at least four.
-        if PCI_ADDRESS.fullmatch(address := f"{domain.lstrip('0').zfill(4)}:{rest}"):
+        if PCI_ADDRESS.fullmatch(address := f"{domain.lstrip('0').zfill(4)}:{after_domain}"):
             return address
     return ""

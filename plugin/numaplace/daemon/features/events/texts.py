@@ -39,15 +39,15 @@ class Answers:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._given = Recent[tuple[ResourceName, frozenset[DeviceId]], tuple[float, Placement]](
+        self._placements = Recent[tuple[ResourceName, frozenset[DeviceId]], tuple[float, Placement]](
             limit=MAX_ANSWERS
         )
 
     def note(self, resource: ResourceName, placement: Placement) -> None:
-        self._given.put((resource, frozenset(placement.ids)), (self._clock(), placement))
+        self._placements.put((resource, frozenset(placement.ids)), (self._clock(), placement))
 
     def take(self, resource: ResourceName, ids: Collection[DeviceId]) -> Placement | None:
-        at, placement = self._given.pop((resource, frozenset(ids)), (0.0, None))
+        at, placement = self._placements.pop((resource, frozenset(ids)), (0.0, None))
         return placement if self._clock() - at < REMEMBERED_SECONDS else None
 
 
@@ -91,7 +91,7 @@ def notes_of(
         if not (own or missed or (split and blocks)):
             continue
         sentences = [
-            ", ".join(_where(block, snapshot) for block in blocks),
+            ", ".join(_location_text(block, snapshot) for block in blocks),
             *_reasons(own, pairs_of(container), snapshot, answers=answers, steered=steered),
         ]
         # A long message is cut at its end, so the remedy goes before the devices' ids.
@@ -150,12 +150,12 @@ def _masks(block: DeviceBlock, snapshot: Snapshot) -> list[int]:
     return [state.mask for one in block.ids if (state := states.get(one)) is not None and state.mask]
 
 
-def _where(block: DeviceBlock, snapshot: Snapshot) -> str:
+def _location_text(block: DeviceBlock, snapshot: Snapshot) -> str:
     mask = union_of(_masks(block, snapshot))
-    shown = ", ".join(block.ids[:MAX_IDS])
+    first_ids = ", ".join(block.ids[:MAX_IDS])
     more = f" and {len(block.ids) - MAX_IDS} more" if len(block.ids) > MAX_IDS else ""
     place = f"on {numa_text(mask)}" if mask else "without a NUMA node"
-    return f"{len(block.ids)} {block.resource} ({shown}{more}) {place}"
+    return f"{len(block.ids)} {block.resource} ({first_ids}{more}) {place}"
 
 
 def _reasons(

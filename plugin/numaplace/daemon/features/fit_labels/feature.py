@@ -133,7 +133,7 @@ class FitLabelsFeature(Feature):
         )
         while True:
             try:
-                wrote = await self._round()
+                wrote = await self._sync()
             except PeerError as error:
                 self._failed(error)
                 await asyncio.sleep(retry_after_seconds(error) + retries.pause())
@@ -145,11 +145,11 @@ class FitLabelsFeature(Feature):
                 async with asyncio.timeout(times.write if soon else times.verify):
                     await self._changed.wait()
 
-    async def _round(self) -> bool:
+    async def _sync(self) -> bool:
         """Write the labels if they have changed; return whether they had."""
         services, cluster, times = self.services, self._cluster, self._times
         if services.clock() >= self._verify_at:
-            self._seen(await fetch_labels(cluster.client, cluster.node_name))
+            self._record_node_labels(await fetch_labels(cluster.client, cluster.node_name))
         if self._lists_due:
             self._lists_due -= 1
             with suppress(PeerError):
@@ -175,10 +175,10 @@ class FitLabelsFeature(Feature):
 
     async def _write(self, changes: Mapping[str, str | None]) -> None:
         self._sent = frozenset(changes)
-        self._seen(await patch_labels(self._cluster.client, self._cluster.node_name, changes))
+        self._record_node_labels(await patch_labels(self._cluster.client, self._cluster.node_name, changes))
         self.services.metrics.fit_labels_written(failed=False)
 
-    def _seen(self, labels: Mapping[str, str]) -> None:
+    def _record_node_labels(self, labels: Mapping[str, str]) -> None:
         self._on_node = {key: value for key, value in labels.items() if is_fit_label(key)}
         jitter = 0.5 + random.random()  # noqa: S311 - not a secret
         self._verify_at = self.services.clock() + self._times.verify * jitter

@@ -94,7 +94,7 @@ class _Meta(msgspec.Struct, rename="camel"):
     managed_fields: list[_Managed] | None = None
 
 
-class _Found(msgspec.Struct):
+class _StoredObject(msgspec.Struct):
     metadata: _Meta
     attributes: list[dict[str, Any]] | None = None
     zones: list[dict[str, Any]] | None = None
@@ -114,12 +114,12 @@ class NodeResourceTopology:
     node_name: str
     wall: Callable[[], datetime]
     find_node_uid: Callable[[], Awaitable[str]] | None = None
-    _present: _Found | None = field(default=None, init=False)
+    _present: _StoredObject | None = field(default=None, init=False)
     _node_uid: str = field(default="", init=False)
 
     async def is_intact(self) -> bool:
         """Return whether the object still has the content of the last write. Raises ``PeerError``."""
-        found = await self._found()
+        found = await self._fetch()
         return found is not None and self._present is not None and found.has(_fields_of(self._present))
 
     async def write(self, content: Content) -> None:
@@ -132,14 +132,14 @@ class NodeResourceTopology:
         present, self._present = self._present, None
         try:
             if present is None:
-                present = await self._found()
+                present = await self._fetch()
                 self._check_producers(present)
                 await self._find_owner()
             self._present = await self._put(present, fields)
         except PeerError as error:
             if error.code not in (CONFLICT, _NOT_FOUND):
                 raise
-            now = await self._found()
+            now = await self._fetch()
             if now is not None and now.has(fields):
                 # The write has succeeded: the client repeats a request whose response was lost.
                 self._present = now
@@ -151,7 +151,7 @@ class NodeResourceTopology:
             await self._find_owner()
             self._present = await self._put(now, fields)
 
-    async def _found(self) -> _Found | None:
+    async def _fetch(self) -> _StoredObject | None:
         try:
             return _read(await self.client.request("GET", self._path, limit_bytes=_MAX_BYTES))
         except PeerError as error:
@@ -175,13 +175,13 @@ class NodeResourceTopology:
         node = {"apiVersion": "v1", "kind": "Node", "name": self.node_name, "uid": self._node_uid}
         return [*(owner for owner in present if owner.get("kind") != "Node"), node]
 
-    def _check_producers(self, found: _Found | None) -> None:
+    def _check_producers(self, found: _StoredObject | None) -> None:
         """Raise ``PeerError`` if another client has written the zones recently."""
         other = _other_writer(found)
         if other is not None and self.wall() - _time_of(other) < RECENT:
             raise PeerError(other.manager or _UNKNOWN, code=OTHER_PRODUCER)
 
-    async def _put(self, present: _Found | None, fields: Mapping[str, Any]) -> _Found:
+    async def _put(self, present: _StoredObject | None, fields: Mapping[str, Any]) -> _StoredObject:
         written_at = {WRITTEN_AT: self.wall().isoformat(timespec="milliseconds")}
         metadata: dict[str, Any] = {"name": self.node_name, "annotations": written_at}
         body = {"apiVersion": API_VERSION, "kind": "NodeResourceTopology", "metadata": metadata, **fields}
@@ -220,18 +220,18 @@ def _zone_name(node: int) -> str:
     return f"node-{node}"
 
 
-def _fields_of(found: _Found) -> Mapping[str, Any]:
+def _fields_of(found: _StoredObject) -> Mapping[str, Any]:
     return {"attributes": found.attributes, "zones": found.zones}
 
 
-def _read(body: bytearray) -> _Found:
+def _read(body: bytearray) -> _StoredObject:
     try:
-        return decode(body, _Found)
+        return decode(body, _StoredObject)
     except ValueError as error:
         raise PeerError(f"the NodeResourceTopology object cannot be read: {error}", code="DECODE") from error
 
 
-def _other_writer(found: _Found | None) -> _Managed | None:
+def _other_writer(found: _StoredObject | None) -> _Managed | None:
     """Return the ``managedFields`` entry of the last other client that wrote the zones."""
     managed = (found.metadata.managed_fields if found else None) or ()
     others = [one for one in managed if "f:zones" in one.fields_v1 and one.manager != MANAGER]

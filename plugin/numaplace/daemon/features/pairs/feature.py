@@ -93,13 +93,13 @@ class PairsFeature(Feature):
 
     async def _classify(self) -> None:
         state, config = self._node_state.now, self.services.config()
-        described = _without_place(state)
+        described = _without_pci_paths(state)
         is_final = all(state.located.get(name, NOT_LOCATED).is_final for name in described)
         if is_final and described == self._known:
             return
         directories = (config.kubelet.device_plugin_directory, config.relay.directory)
         located = await self._look_up(partial(_locate, self._roots, described, directories))
-        if described != _without_place(self._node_state.now):
+        if described != _without_pci_paths(self._node_state.now):
             # The devices have changed during the lookup. This result would overwrite the new ones' positions.
             self._due.set()
             return
@@ -111,7 +111,7 @@ class PairsFeature(Feature):
         return await in_thread_until_done(read, name="places", late_seconds=LIMIT_SECONDS, on_late=warn)
 
 
-def _without_place(state: NodeState) -> Descriptions:
+def _without_pci_paths(state: NodeState) -> Descriptions:
     """Return the devices of the resources that report no PCI paths.
 
     A resource without devices is omitted, so that it keeps its classification while its plugin restarts.

@@ -72,8 +72,8 @@ class RejectionsFeature(Feature):
         """Queue a rejected pod without blocking."""
         if not self.services.acts():
             return
-        room = len(self._waiting) < MAX_WAITING
-        due = room and not self._owners.take((refused.pod.namespace, refused.owner), self._clock())
+        has_capacity = len(self._waiting) < MAX_WAITING
+        due = has_capacity and not self._owners.take((refused.pod.namespace, refused.owner), self._clock())
         if due and self._budget.take(size_bytes(refused.pod)):
             self._waiting.append((refused, self._explainer.capture()))
         else:
@@ -114,8 +114,11 @@ class RejectionsFeature(Feature):
             earlier = await self._explainer.explain(pod, before, search_seconds=0)
             if _finding(earlier, refused.reason)[0] is RejectionResult.EXPLAINED:
                 result = RejectionResult.CHANGED
-                shown = " ".join(why_rejected(earlier, private=True))
-                text = f"The node changed at about that time. Before: {shown} Now {_now(cause)}."
+                earlier_text = " ".join(why_rejected(earlier, private=True))
+                text = (
+                    f"The node changed at about that time. Before: {earlier_text} "
+                    f"Now {_model_verdict(cause)}."
+                )
                 fingerprint = await in_thread(partial(_fingerprint, before), name="explain")
         self._records.put(pod.uid, _Record(fingerprint, text[:MAX_MESSAGE_LENGTH]))
         self._counted(refused.reason, result)
@@ -152,13 +155,13 @@ def _finding(cause: Cause, reason: str) -> tuple[RejectionResult, str]:
         return RejectionResult.UNKNOWN, summary(cause)
     if cause.prediction.reason == reason:
         return RejectionResult.EXPLAINED, summary(cause)
-    text = f"The cause of this {reason} is not known: {_now(cause)}. See the pod's status message."
+    text = f"The cause of this {reason} is not known: {_model_verdict(cause)}. See the pod's status message."
     if limits := " ".join(caveats(cause)):
         return RejectionResult.UNKNOWN, f"{text} {limits}"
     return RejectionResult.MISMATCH, text
 
 
-def _now(cause: Cause) -> str:
+def _model_verdict(cause: Cause) -> str:
     verdict = "admit the pod" if cause.rejection is None else f"reject the pod with {cause.rejection.reason}"
     return f"numaplace's model of the kubelet would {verdict}"
 

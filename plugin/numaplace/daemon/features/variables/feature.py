@@ -78,28 +78,28 @@ class VariablesFeature(Feature):
         self, allocation: Awaitable[pb.AllocateResponse], call: DeviceBlock
     ) -> pb.AllocateResponse:
         """Return the plugin's response to Allocate with the variables added. Its own variables are kept."""
-        there = self._hardware.located(call.resource)
-        if (there.is_final and there.kind is DeviceKind.OTHER) or not call.ids:
+        located = self._hardware.located(call.resource)
+        if (located.is_final and located.kind is DeviceKind.OTHER) or not call.ids:
             return await allocation
-        if there.known_kind is DeviceKind.GPU:
+        if located.known_kind is DeviceKind.GPU:
             # GPUs are identified by their ids alone, so the search can run during the vendor plugin's call.
             search = asyncio.create_task(self._search(call))
             try:
-                reply, found = await allocation, await search
+                allocated, found = await allocation, await search
             finally:
                 search.cancel()
         else:
-            reply = await allocation
-            self._hardware.note_reply(call, reply)
+            allocated = await allocation
+            self._hardware.note_reply(call, allocated)
             found = await self._search(call)
-        for response in reply.container_responses:
+        for response in allocated.container_responses:
             envs = response.envs
             # If any plugin sets one of these variables, numaplace never sets it. A value in another
             # resource's response would compete with the plugin's.
             self._set_by_plugins.update(NAMES.intersection(envs))
             for name in found.keys() - self._set_by_plugins:
                 envs[name] = found[name]
-        return reply
+        return allocated
 
     async def missing(
         self, key: PodKey, name: str, *, uid: str, env: Iterable[str], limit_seconds: float

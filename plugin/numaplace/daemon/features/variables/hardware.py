@@ -104,11 +104,11 @@ class Hardware:
     async def _read_gpus(self, resource: ResourceName, ids: Collection[DeviceId]) -> Mapping[str, Function]:
         others = self._services.state.now.devices.get(resource, {})
         wanted = {*ids, *(others if len(others) <= MAX_READ_AHEAD else ())}
-        stated, there = self._stated(resource, wanted, DeviceKind.GPU), self.located(resource)
-        if there.plugin and there.plugin.has_iommu_group_ids:
+        stated, located = self._stated(resource, wanted, DeviceKind.GPU), self.located(resource)
+        if located.plugin and located.plugin.has_iommu_group_ids:
             # These ids are numbers of IOMMU groups. Only the resource's classification maps them to GPUs.
             stated = [
-                replace(gpu, address=there.port_of.get(DeviceId(gpu.id), gpu.address)) for gpu in stated
+                replace(gpu, address=located.port_of.get(DeviceId(gpu.id), gpu.address)) for gpu in stated
             ]
         gpus, self.has_rdma = await self._read(lambda host: (host.completed(stated), bool(host.verbs())))
         return {gpu.id: gpu for gpu in gpus}
