@@ -10,13 +10,13 @@ from numaplace.core.model.names import NO_IDS, DeviceId, Ids
 
 @dataclass(frozen=True, slots=True)
 class Bridges:
-    """``sets`` has the GPUs of each bridge. The other ``known`` GPUs have no bridge."""
+    """The known NVLink bridges. ``sets`` has the GPUs of each bridge; the other ``known`` GPUs have none."""
 
     known: Ids = NO_IDS
     sets: tuple[Ids, ...] = ()
 
     def learned(self, gpus: Collection[DeviceId], sets: Collection[Ids]) -> Bridges:
-        """Replace the bridges among these GPUs."""
+        """Return a copy in which ``gpus`` are known, and ``sets`` replace the bridges that they had."""
         others = (one for one in self.sets if one.isdisjoint(gpus))
         return Bridges(self.known.union(gpus), (*others, *sets))
 

@@ -88,13 +88,16 @@ def combine(edits: Iterable[ContainerEdits]) -> ContainerEdits:
 class Device:
     """One device of a resource.
 
-    ``nodes`` are its NUMA nodes, ascending; empty means no topology (unknown or -1).
-    ``group`` is what it shares hardware with: a VF's PF, a GPU partition's parent; empty means itself.
-    ``pci_path`` is where it is, for a VF where its PF is; empty means not known.
-    ``address`` is its own PCI address, if its source states one apart from the id.
-    ``unit`` is stated only if the id is invented, and so cannot show it.
-    ``hive`` names the XGMI hive of an AMD GPU, in which all GPUs are linked; empty means none, or not known.
-    ``manages_switches``: it looks like a NIC, but only leads to the machine's NVSwitches.
+    - ``nodes`` are its NUMA nodes, ascending. They are empty if it has no topology (unknown or -1).
+    - ``group`` names the hardware that it shares with other devices: the PF of a VF, or the GPU of a
+      partition. It is empty if the device shares none.
+    - ``pci_path`` is its PCI path, or for a VF that of its PF. It is empty if it is not known.
+    - ``address`` is its own PCI address, if the device source reports one besides the id.
+    - ``unit`` is set only if the id is invented, because the format of such an id does not show the unit.
+    - ``hive`` names the XGMI hive of an AMD GPU, in which all GPUs are linked. It is empty if there is none,
+      or if it is not known.
+    - ``manages_switches`` is true for a device that looks like a NIC, but only connects to the machine's
+      NVSwitches.
     """
 
     id: DeviceId
@@ -157,7 +160,7 @@ def natural_key(text: str) -> tuple[tuple[int, int, str], ...]:
     are cached, because the same ids are sorted for each container.
     """
     parts = (
-        # By length, then by digits: int() refuses thousands of them.
+        # Compare numbers by length and then as text, because int() rejects thousands of digits.
         (0, len(digits := part.lstrip("0")), digits) if part.isdigit() and part.isascii() else (1, 0, part)
         for part in _NUMBER.split(text)
         if part

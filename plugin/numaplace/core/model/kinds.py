@@ -1,7 +1,8 @@
-"""The one rule that guesses a resource's kind from its name.
+"""The one rule that guesses a resource's kind (GPU, NIC or other) from its name.
 
-A pod's affinity has nothing but names. On a node, ``core.model.located`` uses the rule last, and marks the
-result as a guess. The chart's admission policy gets these patterns, so they must be valid in CEL.
+A pod's node affinity is computed from resource names alone. On a node, ``core.model.located`` uses this rule
+only if nothing else shows the kind, and marks the result as a guess. The chart's admission policy gets these
+patterns, so they must be valid in CEL.
 """
 
 from __future__ import annotations

@@ -21,23 +21,24 @@ Tier = tuple[Ids, ...]
 
 @dataclass(frozen=True, slots=True)
 class Links:
-    """The linked groups of one resource. Without ``tiers``, its NUMA nodes say all that is known.
+    """The linked groups of one resource. If ``tiers`` is empty, only the GPUs' NUMA nodes are known.
 
-    ``cross_numa_nodes``: one of the narrowest groups has GPUs of several NUMA nodes.
+    ``cross_numa_nodes`` says that one of the narrowest groups has GPUs of several NUMA nodes.
     """
 
     tiers: tuple[Tier, ...] = ()
     cross_numa_nodes: bool = False
 
     def limit(self, free: Ids) -> int:
-        """Return the size up to which ``free`` holds every request as well linked as the idle machine does.
+        """Return the largest request up to which ``free`` offers GPUs as well linked as an idle machine does.
 
-        With pairs, that is 1 for ``a c e``, and 3 for ``a b c e``: four GPUs would not be two pairs.
+        In the module's example, tier 0 gives 1 for ``a c e``, which has no pair. It gives 3 for ``a b c e``,
+        because these four GPUs are not two pairs.
         """
         return min((_limit(tier, free) for tier in self.tiers), default=len(free))
 
     def best_fit(self, pool: Ids, count: int, *, free: Ids) -> Ids:
-        """Return ``count`` GPUs of the pool: from few groups, and those with the fewest ``free`` GPUs."""
+        """Choose ``count`` GPUs of ``pool`` from few groups, and prefer groups with fewer ``free`` GPUs."""
         parts = [group for group in self.tiers[0] if group & pool]
         chosen = NO_IDS
         while parts and (need := count - len(chosen)):
@@ -60,7 +61,10 @@ def linked_pairs(gpus: Collection[DeviceId], groups: Iterable[Ids]) -> int:
 
 
 def links_of(groups: Iterable[Ids], *, numa_nodes: Collection[Ids]) -> Links:
-    """Arrange the groups. ``numa_nodes`` has the GPUs of each; a tier that only repeats those is left out."""
+    """Arrange the groups into tiers. ``numa_nodes`` has the GPUs of each NUMA node.
+
+    A tier whose groups are just the NUMA nodes adds nothing, and is left out.
+    """
     gpus = NO_IDS.union(*numa_nodes)
     present = {known for group in groups if len(known := group & gpus) > 1}
     tiers = [
@@ -86,7 +90,11 @@ def _tiers(smallest_first: Sequence[Ids]) -> Iterator[list[Ids]]:
 
 
 def _limit(tier: Tier, free: Ids) -> int:
-    """Fill the groups from the largest, up to the first that holds less than on the idle machine."""
+    """Return ``Links.limit`` for one tier.
+
+    It adds up the groups' free GPUs, in descending order. It stops after the first count that is below the
+    count of the same rank on an idle machine.
+    """
     now = sorted((len(group & free) for group in tier), reverse=True)
     idle = sorted(map(len, tier), reverse=True)
     found = 0

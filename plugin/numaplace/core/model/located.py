@@ -35,12 +35,12 @@ from numaplace.core.model.vendors import (
 )
 
 Placed = tuple[DeviceId, Site]
-"""A device and its site."""
+"""A device and its ``Site``, which is its position in the PCI tree."""
 
 Kinds = Mapping[ResourceName, DeviceKind]
 
 _USUAL_CARDS = 8
-"""An unknown plugin with so few numbered devices may well serve accelerators."""
+"""An unknown plugin with at most this many numbered devices may serve accelerators, not shared RDMA."""
 
 
 class Port(NamedTuple):
@@ -56,9 +56,10 @@ _UNKNOWN = Port(NOWHERE, "", 0)
 
 @dataclass(frozen=True)
 class Located:
-    """The devices of one resource. A decision reads its few ``ports``, not hundreds of VFs.
+    """The classified devices of one resource. A decision reads its few ``ports``, not hundreds of VFs.
 
-    ``ports`` are in the order of their ids. ``sites`` and ``port_of`` omit devices without a PCI path.
+    ``ports`` are sorted by their devices' ids. ``sites`` has each device's position in the PCI tree, and
+    ``port_of`` the name of its port. Both omit devices without a PCI path.
     """
 
     kind: DeviceKind
@@ -66,21 +67,24 @@ class Located:
     sites: Mapping[DeviceId, Site]
     port_of: Mapping[DeviceId, str]
     is_kind_known: bool = False
-    """Whether ``kind`` comes from the source, the PCI class or the plugin. Otherwise the name suggests it."""
+    """Whether the device source, the PCI class or the plugin shows ``kind``.
+
+    If not, it is a guess by name.
+    """
     plugin: KnownPlugin | None = None
     """The vendor's plugin that serves the resource, or would serve it without numaplace."""
     bridges: Bridges = NO_BRIDGES
     is_final: bool = False
-    """False while the host may still show more about these devices."""
+    """False while reading the host may still add details about these devices, such as PCI paths."""
     stated_unit: Unit | None = None
     hives: tuple[Ids, ...] = ()
-    """The devices of each XGMI hive; none unless the hive of each device is known."""
+    """The devices of each XGMI hive. Empty unless the hive of every device is known."""
     switch_ports: Ids = NO_IDS
     """Devices that manage NVSwitches. They reach no network, so they are in no port and form no pairs."""
 
     @property
     def known_kind(self) -> DeviceKind:
-        """The kind that may be published."""
+        """The kind that may be published: ``OTHER`` if ``kind`` is only a guess."""
         return self.kind if self.is_kind_known else DeviceKind.OTHER
 
     @cached_property
@@ -183,9 +187,10 @@ def locate(
 
 
 def relocate(resource: ResourceName, devices: Collection[Device], *, before: Located) -> Located:
-    """Classify a changed list of devices, and keep what the host has shown about them.
+    """Classify a changed list of devices, and keep the details that were read from the host ``before``.
 
-    A vendor's plugin lists no PCI paths. Its list changes with each health event, and is empty in a restart.
+    A vendor plugin reports no PCI paths. Its list changes with each health event, and is empty while it
+    restarts.
     """
     if not any(device.pci_path or device.kind is not DeviceKind.OTHER for device in devices):
         in_ports = (device for device in devices if device.id not in before.switch_ports)

@@ -59,8 +59,9 @@ def is_narrower(a: int, b: int) -> bool:
 def masks_by_width(nodes: Iterable[int], *, smallest: int = 1) -> Iterator[int]:
     """Yield every mask over ``nodes`` of at least ``smallest`` bits, narrow first (bitmask.IterateBitMasks).
 
-    Their number doubles with each node: for the kubelet's reimplemented managers, which walk them too, not
-    for an answer to the kubelet. ``InputError`` for more than ``MAX_ENUMERATED_NODES``.
+    The number of masks doubles with each node. So this is meant for the ports of the kubelet's managers,
+    which enumerate them as the kubelet does, and must not be used while the kubelet waits for a response.
+    Raises ``InputError`` for more than ``MAX_ENUMERATED_NODES`` nodes.
     """
     ids = sorted(nodes)
     if len(ids) > MAX_ENUMERATED_NODES:

@@ -11,7 +11,7 @@ ResourceName = NewType("ResourceName", str)
 """An extended resource, ``cpu``, ``memory`` or ``hugepages-<size>``, as Kubernetes spells it."""
 
 Amounts = Mapping[ResourceName, int]
-"""Amounts by resource; each user says in which units."""
+"""Amounts by resource. The units are documented wherever this type is used."""
 
 DeviceId = NewType("DeviceId", str)
 """A device id as ListAndWatch publishes it; at most 63 characters."""
@@ -26,7 +26,11 @@ PodKey = tuple[str, str]
 CPU = ResourceName("cpu")
 MEMORY = ResourceName("memory")
 MARKER = ResourceName("numaplace.io/numa")
-"""A resource whose devices give a container nothing. During a turn, their topology steers the container."""
+"""The *marker*: a resource whose devices give a container nothing, but contribute a topology hint.
+
+While the gate lets one pod through to a node (the pod's *turn*), numaplace publishes the markers on the NUMA
+nodes that it has chosen, so that the kubelet aligns the container with those.
+"""
 
 HUGEPAGES_PREFIX = "hugepages-"
 MAX_DEVICE_ID_LENGTH = 63
@@ -67,7 +71,7 @@ GOALS = {"pack": Strategy.MOST_ALLOCATED, "spread": Strategy.LEAST_ALLOCATED}
 
 
 class Chooser(StrEnum):
-    """Who chooses a container's devices of a resource; the other party only breaks ties."""
+    """Whether the vendor plugin or numaplace chooses a container's devices. The other only breaks ties."""
 
     VENDOR = "vendor"
     NUMAPLACE = "numaplace"

@@ -1,4 +1,4 @@
-"""What the kubelet said about its pods at one moment."""
+"""The kubelet's report of its pods' resources at one moment."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from numaplace.core.model.podresources import Allocatable, PodUse
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """One PodResources List. ``taken_at_seconds`` is when it was sent, on the poller's monotonic clock.
+    """One PodResources List. ``taken_at_seconds`` is when it was requested, on the poller's monotonic clock.
 
-    ``allocatable`` is from its own, rarer call; empty when the kubelet has answered List but never that.
+    ``allocatable`` comes from GetAllocatableResources, which is called less often. It is empty if the kubelet
+    has not responded to that call yet.
     """
 
     pods: tuple[PodUse, ...]

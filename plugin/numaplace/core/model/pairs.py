@@ -14,7 +14,7 @@ _PARTNER = {DeviceKind.GPU: DeviceKind.NIC, DeviceKind.NIC: DeviceKind.GPU}
 
 @dataclass(frozen=True, slots=True)
 class StatedPair:
-    """Two resources. ``required``: their match outranks the strategy."""
+    """Two resources that the configuration pairs. If ``required``, closeness outranks the strategy."""
 
     resources: tuple[ResourceName, ResourceName]
     required: bool = False
@@ -28,8 +28,8 @@ class StatedPair:
 class Closeness:
     """The setting ``closeness``.
 
-    ``stated`` are the pairs; ``None``: found from what the devices are, every GPU with every NIC. Empty:
-    none.
+    ``stated`` are the configured pairs. ``None`` pairs every GPU resource with every NIC resource, and an
+    empty tuple turns pairing off.
     """
 
     stated: tuple[StatedPair, ...] | None = None
@@ -37,9 +37,9 @@ class Closeness:
     def partners_of(
         self, resource: ResourceName, kinds: Mapping[ResourceName, DeviceKind]
     ) -> Mapping[ResourceName, bool]:
-        """Return the resources whose devices a resource's are paired with, and for each if it is required.
+        """Return the resources that are paired with ``resource``, and for each whether the pair is required.
 
-        ``kinds`` has what the devices of each resource are.
+        ``kinds`` has the kind of each of the node's resources.
         """
         if self.stated is None:
             wanted = _PARTNER.get(kinds.get(resource, DeviceKind.OTHER))
@@ -52,7 +52,11 @@ class Closeness:
         return found
 
     def leads(self, one: ResourceName, other: ResourceName, kinds: Mapping[ResourceName, DeviceKind]) -> bool:
-        """Return whether of two partners the first leads: GPUs do, else the resource that is listed first."""
+        """Return whether ``one`` leads its pair with ``other``, so that the devices of ``other`` follow it.
+
+        A GPU resource leads. If both or neither are GPUs, the resource that the stated pair lists first
+        leads.
+        """
         if (is_gpu := kinds.get(one) is DeviceKind.GPU) != (kinds.get(other) is DeviceKind.GPU):
             return is_gpu
         return any(pair.resources == (one, other) for pair in self.stated or ())
@@ -61,7 +65,7 @@ class Closeness:
 def leading_resources(
     names: Collection[ResourceName], kinds: Mapping[ResourceName, DeviceKind]
 ) -> Collection[ResourceName]:
-    """Return the resources of a container that its CPUs follow: those of GPUs, else all."""
+    """Return the resources that a container's CPUs should be near: its GPUs, or all if it has no GPU."""
     return [name for name in names if kind_of(name, kinds) is DeviceKind.GPU] or names
 
 

@@ -12,8 +12,11 @@ PciPath = tuple[str, ...]
 """The host bridge, the bridges below it and the function itself, as sysfs names them; empty: not known."""
 
 Site = tuple[str, str, str, str, str]
-"""What a device shares with its neighbours, nearest first: its card, its PCIe switch, the root port, the host
-bridge, the NUMA nodes. An empty part is not known, or there is none."""
+"""A device's position in the PCI tree, from the innermost part to the outermost.
+
+The parts name its card, its PCIe switch, its root port, its host bridge and its NUMA nodes. Two devices share
+a part if they have the same name for it. A part is empty if it is unknown or does not exist.
+"""
 
 NOWHERE: Site = ("", "", "", "", "")
 
@@ -22,7 +25,7 @@ _FUNCTION = re.compile(r"\.[0-7]$")
 
 
 class DeviceKind(StrEnum):
-    """What a device is, as far as pairs go: a GPU is paired with a NIC (InfiniBand and RDMA included)."""
+    """The kind of a device. By default, GPUs are paired with NICs, which include InfiniBand and RDMA."""
 
     GPU = "gpu"
     NIC = "nic"
@@ -30,11 +33,11 @@ class DeviceKind(StrEnum):
 
 
 class Level(IntEnum):
-    """What data crosses between two devices, nearest first: the levels of ``nvidia-smi topo -m`` and NCCL.
+    """The distance between two devices, nearest first, in the levels of ``nvidia-smi topo -m`` and NCCL.
 
-    ``CARD`` is between functions of one card. The others are, by the nearest thing that both are below:
-    ``PIX`` a PCIe switch, ``PXB`` a root port with several switches, ``PHB`` a host bridge, ``NODE`` a NUMA
-    node, ``SYS`` nothing of these.
+    ``CARD`` is between functions of one card. The other levels name the nearest common ancestor: ``PIX`` a
+    PCIe switch, ``PXB`` a root port with several switches, ``PHB`` a host bridge, ``NODE`` a NUMA node, and
+    ``SYS`` none of these.
     """
 
     CARD = 0
@@ -46,7 +49,7 @@ class Level(IntEnum):
 
     @property
     def label(self) -> str:
-        """The name that nvidia-smi prints: it has none of its own for functions of one card."""
+        """The name that nvidia-smi prints. It shows functions of one card as ``PIX``."""
         return Level.PIX.name if self is Level.CARD else self.name
 
 
@@ -58,9 +61,9 @@ GPUDIRECT = Level.PXB
 def site_of(path: PciPath, mask: int) -> Site:
     """Return the site of a device with this path and mask of NUMA nodes (0: unknown).
 
-    A switch is an upstream port with downstream ports below it, so a device is two bridges below its switch;
-    one that is only one bridge below the host bridge hangs off that bridge. A card on the bus of the host
-    bridge itself shares a switch and a root port with nobody else.
+    A switch is an upstream port with downstream ports below it, so a device is two bridges below its switch.
+    If there is only one bridge between a device and the host bridge, that bridge counts as its switch. A card
+    on the bus of the host bridge itself shares no switch or root port with another card.
     """
     nodes = f"{_NUMA}{mask:x}" if mask else ""
     if not path:

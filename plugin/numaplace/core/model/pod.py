@@ -24,7 +24,7 @@ MAX_CLAIM_REFS = 256
 
 
 class PodOverride(StrEnum):
-    """What a pod may choose: the part of the annotation's name after ``numaplace.io/``."""
+    """A setting that a pod may override. The value is the annotation's name after ``numaplace.io/``."""
 
     STRATEGY = "strategy"
     WEIGHTS = "weights"
@@ -38,7 +38,7 @@ _OVERRIDES = tuple(override.annotation for override in PodOverride)
 
 
 class ContainerKind(StrEnum):
-    """Whether later containers may reuse a container's devices."""
+    """The kind of a container. Later containers may reuse the devices of an ``INIT`` container only."""
 
     INIT = "init"
     SIDECAR = "sidecar"
@@ -83,14 +83,19 @@ class ClaimRef:
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """One pod; ``init_containers`` holds sidecars too.
+    """One pod. ``init_containers`` includes the sidecars.
 
-    ``pod_level``: the pod itself has resources; ``pod_requests`` are those that it asks for, ``overhead``
-    what its runtime needs beside the containers. ``annotations`` are those of numaplace only.
-    ``created_seconds`` is Unix time, 0 if not known. ``qos`` follows from the containers' CPU and memory,
-    pod-level resources aside; managers look at it for each container. ``privileged`` names the privileged
-    containers. The API server shows whether it ``is_replica`` of a service, and ``is_packed`` by a label.
-    ``batch_scheduler`` is a ``BatchScheduler``, if the API server shows one.
+    - ``pod_level`` says that the pod has pod-level resources, and ``pod_requests`` are their requests.
+    - ``overhead`` is the pod overhead of its RuntimeClass.
+    - ``annotations`` are those of numaplace only.
+    - ``created_seconds`` is Unix time, or 0 if it is not known.
+    - ``privileged`` names the privileged containers.
+    - ``qos`` is computed once from the containers' CPU and memory, because the managers read it for each
+      container. It ignores pod-level resources.
+
+    Three fields are known only for pods that come from the API server. ``is_replica`` says that the pod is a
+    replica of a service, ``is_packed`` that a label marks it as packed, and ``batch_scheduler`` is its
+    ``BatchScheduler``, if any.
     """
 
     uid: PodUid
@@ -130,12 +135,19 @@ class Pod:
 
     @property
     def effective_requests(self) -> dict[ResourceName, int]:
-        """The same of the requests, with overhead; the pod's own count first (``PodRequests``)."""
+        """The most that the pod requests at a time, with overhead.
+
+        Pod-level requests win (``PodRequests``).
+        """
         of_containers = self._most(lambda container: container.requests)
         return _sum({**of_containers, **self.pod_requests}, self.overhead)
 
     def _most(self, amounts: Callable[[Container], Amounts]) -> dict[ResourceName, int]:
-        """Return the sum of containers and sidecars, or of an init container with the sidecars before it."""
+        """Return the most of each resource that the containers need at a time.
+
+        That is the sum over app containers and sidecars, or, if it is larger, the amount of an init container
+        plus that of the sidecars before it.
+        """
         running: dict[ResourceName, int] = {}
         hungriest: dict[ResourceName, int] = {}
         for container in self.init_containers:
@@ -149,7 +161,7 @@ class Pod:
 
 
 def _qos_of(containers: Iterable[Container]) -> QosClass:
-    """Return the class (``ComputePodQOS``)."""
+    """Return the QoS class of a pod with these containers (``ComputePodQOS``)."""
     guaranteed = True
     any_amount = False
     for container in containers:
@@ -228,12 +240,12 @@ def claim_refs(
 
 
 def init_kind(restart_policy: str | None) -> ContainerKind:
-    """Return what an init container with this restart policy of its own is."""
+    """Return the kind of an init container with this ``restartPolicy``."""
     return ContainerKind.SIDECAR if restart_policy == "Always" else ContainerKind.INIT
 
 
 def our_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the overrides. An overlong value is cut, but stays too long to be applied."""
+    """Return the ``PodOverride`` annotations. An overlong value is cut, but stays too long to be applied."""
     return {
         name: annotations[name][: MAX_ANNOTATION_LENGTH + 1] for name in _OVERRIDES if name in annotations
     }
@@ -248,7 +260,7 @@ def parse_amounts(quantities: Quantities) -> dict[ResourceName, int]:
 
 @lru_cache(maxsize=1024)
 def _amount(quantity: str, parts: int) -> int:
-    """Return a quantity in so many parts of one. Pods of a node mostly request the same few amounts."""
+    """Return the quantity times ``parts``, rounded up. It is cached, because pods repeat the same amounts."""
     return rounded_up(parse_quantity(quantity) * parts)
 
 

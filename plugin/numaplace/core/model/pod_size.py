@@ -10,14 +10,14 @@ from numaplace.core.model.pod import Pod
 
 MAX_CONTAINERS = 512
 MAX_AMOUNTS = 4096
-"""Requests and limits of all containers of a pod."""
+"""The limit on the number of requests and limits, over all containers of a pod."""
 
 MAX_RESOURCE_NAMES_BYTES = 8 * 1024
-"""The distinct resource names of a pod, about 100. Decisions do work for each."""
+"""The limit on a pod's distinct resource names, which allows about 100. Each name slows decisions down."""
 
 LARGE_POD_BYTES = 32 * 1024
 BUDGET_BYTES = 12 * 1024 * 1024
-"""For large pods and for the others, each: a few large pods cannot displace the ordinary ones."""
+"""Large pods and ordinary pods each have this budget, so a few large pods cannot displace the others."""
 
 # CPython's overhead, rounded up.
 _POD_BYTES, _CONTAINER_BYTES, _ENTRY_BYTES, _NAME_BYTES = 1024, 640, 128, 64

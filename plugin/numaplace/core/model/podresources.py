@@ -1,4 +1,4 @@
-"""PodResources replies as values. They follow podresources/v1 ``api.proto``."""
+"""PodResources responses as immutable values. They follow podresources/v1 ``api.proto``."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class MemoryBlock:
 
 @dataclass(frozen=True, slots=True)
 class ContainerUse:
-    """What one container holds. ``cpus`` are exclusive CPUs only; ``claims`` are DRA claims (not scored)."""
+    """The resources of one container. ``cpus`` are exclusive CPUs; ``claims`` are DRA claims (not scored)."""
 
     name: str
     devices: tuple[DeviceBlock, ...] = ()
@@ -48,7 +48,7 @@ class ContainerUse:
 
 @dataclass(frozen=True, slots=True)
 class PodUse:
-    """What one pod holds. Pod-level ``cpus`` and ``memory`` include those of its containers (1.37)."""
+    """The resources of one pod. Pod-level ``cpus`` and ``memory`` include those of its containers (1.37)."""
 
     namespace: str
     name: str
@@ -70,9 +70,11 @@ class PodUse:
 
 @dataclass(frozen=True, slots=True)
 class Allocatable:
-    """Capacity, not free: GetAllocatableResources. Without reserved CPUs and unhealthy devices.
+    """The response of GetAllocatableResources: all allocatable resources, whether they are free or in use.
 
-    ``markers`` are the blocks of one marker. They only show which device list the kubelet uses.
+    Reserved CPUs and unhealthy devices are not included. ``markers`` are the blocks of one device of the
+    resource ``names.MARKER``. They only show which of that resource's device lists the kubelet currently
+    uses.
     """
 
     devices: tuple[DeviceBlock, ...] = ()

@@ -15,7 +15,7 @@ def escaped(text: str) -> str:
 
 
 def printable_id(device: str) -> str:
-    """Return a device id that a user's file may contain. A changed id ends in a checksum, to stay unique."""
+    """Return a short, printable form of a device id. A changed id ends in a checksum, to stay unique."""
     if device.isprintable() and len(device) <= MAX_DEVICE_ID_LENGTH:
         return device
     checksum = f"~{zlib.crc32(ascii(device).encode()):08x}"

@@ -40,7 +40,7 @@ class Sharing:
 
     @property
     def whole(self) -> bool:
-        """Whether each device is hardware of its own, so that packing slows no pod down."""
+        """Whether each device is separate hardware, so that packing slows no pod down."""
         return self.unit in (Unit.WHOLE, Unit.INSTANCE)
 
     @property
@@ -76,7 +76,10 @@ def sharing_of(masks: Mapping[DeviceId, int], *, gpu_of: Mapping[DeviceId, str])
 def stated_sharing(
     unit: Unit, masks: Mapping[DeviceId, int], *, gpu_of: Mapping[DeviceId, str], plugin: KnownPlugin | None
 ) -> Sharing:
-    """Return the sharing of devices with invented ids. Without a PCI function, a NUMA node is one card."""
+    """Return the sharing of devices with invented ids, whose ``unit`` is stated by the device source.
+
+    Shares without a known PCI function count as one card per NUMA node.
+    """
     if unit not in _SHARES:
         formats = [one for one in plugin.ids if one.unit is unit] if plugin else []
         return Sharing(unit, may_have_bridges=any(one.may_have_bridges for one in formats))

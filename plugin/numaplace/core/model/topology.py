@@ -37,7 +37,8 @@ class NumaTopology:
     def neighborhoods(self) -> Mapping[int, tuple[str, ...]]:
         """Name the nested groups around each NUMA node, such as its socket; the widest first.
 
-        A group's NUMA nodes are connected by steps of at most one of the machine's distances.
+        Each distance of the machine forms groups: two NUMA nodes are in one group if a chain of NUMA nodes
+        connects them in which no step is longer than that distance.
         """
         pairs = sorted((self.distance(a, b), a, b) for a in self.nodes for b in self.nodes if a < b)
         group = {node: node for node in self.nodes}

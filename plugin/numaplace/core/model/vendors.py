@@ -15,7 +15,8 @@ from numaplace.core.model.known_plugin import Choice, IdFormat, KnownPlugin, Red
 from numaplace.core.model.names import ResourceName, Unit
 from numaplace.core.model.pci import DeviceKind
 
-# Its socket is named after the resource alone, as many are, so ``core.model.located`` also checks its ids.
+# This plugin's socket is named after the resource alone. Many plugins do that, so ``core.model.located`` also
+# checks the ids.
 SHARED_RDMA = KnownPlugin("the RDMA shared device plugin", "Mellanox", "*", kind=DeviceKind.NIC)
 
 # Before you give a row a socket, check in the plugin's source that Allocate uses the requested ids whichever
@@ -34,7 +35,7 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
         ids=(
             IdFormat(r"(.+)::\d+", Unit.TIME_SLICE),
             IdFormat(r"MIG-.+", Unit.INSTANCE),
-            # An id that ends in a second, short number is a share of the next row.
+            # An id that ends in a second, short number is a share of HAMi, which the next row describes.
             IdFormat(r"GPU-(?!.+-\d{1,6}$).+", Unit.WHOLE, may_have_bridges=True),
         ),
         choice=Choice.LINKS,
@@ -232,7 +233,7 @@ def socket_patterns(resource: ResourceName) -> list[str]:
 
 
 def shared_rdma_socket(resource: ResourceName) -> str:
-    """Return the socket's name by ``newResourceServer`` of Mellanox/k8s-rdma-shared-dev-plugin."""
+    """Return the socket name that ``newResourceServer`` of Mellanox/k8s-rdma-shared-dev-plugin uses."""
     return f"{resource.rpartition('/')[2]}.sock"
 
 
@@ -246,7 +247,7 @@ def plugin_at(socket: str, resource: ResourceName) -> KnownPlugin | None:
 
 
 def own_plugin_at(socket: str, resource: ResourceName) -> KnownPlugin | None:
-    """Return ``plugin_at`` the socket, unless the plugin is only built like a known one."""
+    """Return the result of ``plugin_at``, but only if the resource is one that this plugin can serve."""
     plugin = plugin_at(socket, resource)
     return plugin if plugin and plugin.may_serve(resource) else None
 
