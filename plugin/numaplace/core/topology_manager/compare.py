@@ -57,7 +57,7 @@ class Comparison(NamedTuple):
 
 
 def _verdicts(rule: Rule) -> tuple[Comparison, Comparison]:
-    """Return both verdicts of a rule, by whether the candidate wins: making one costs more than comparing."""
+    """Return a rule's two results, indexed by whether the candidate wins. Creating them each time is slow."""
     return Comparison(candidate_wins=False, rule=rule), Comparison(candidate_wins=True, rule=rule)
 
 

@@ -1,27 +1,31 @@
-"""The full merge: the result of the plain merge, which tries every combination, without trying them.
+"""Merges hints with the same result as the kubelet, but without trying every combination of them.
 
-What the plain merge needs every combination for, and what is done here instead (see ``terms``):
+The kubelet's merge, called the *plain merge* here, takes every *combination* of one hint per resource, and
+keeps the best one so far (the *fold*). The number of combinations is the product of the resources' numbers of
+hints. This module gets the three parts of the result in other ways, with the tables of ``terms``:
 
-- candidates: one table per resource of the masks that it and the resources behind it come to, with the sums
-  of the first combination of each. The preferred ones are found apart, by looking up equal affinities.
-- structural pick: rules 1 to 5 and 7 of ``compare`` are a total order, so it is the best candidate.
-- scored pick: it is one of the combinations structurally equal to that; the fold is followed only where it
-  changes its pick (see ``walk``).
+- The *candidates* are one hint per merged mask. Going from the last resource to the first, a table lists the
+  masks that the resources so far can merge to, each with the score sums of its first combination. The
+  preferred candidates are found separately, by looking up equal affinities.
+- The *structural pick* is the best hint if scores are ignored. Rules 1 to 5 and 7 of ``compare`` are a total
+  order, so it is simply the best candidate.
+- The *scored pick* is the best hint under the strategy. It is one of the combinations that tie with the
+  structural pick before scores count. ``walk`` follows the fold only into branches that change its pick.
 
-All of the result is the plain merge's, up to ``Limits``. Beyond them:
+The whole result equals that of the plain merge, unless one of the ``Limits`` is exceeded:
 
-- More than ``pairs`` pairs of different masks to meet for one table: all is done by ``superset`` instead.
-  Masks, preference, structural pick, and with strategy ``none`` the chosen hint, are still the plain merge's,
-  and so are preferred hints' scores. The score of a non-preferred candidate is that of the first hint of each
-  resource that contains its mask, which is its first combination's wherever these hints have nothing
-  else in common. The scored pick among non-preferred candidates is made from these scores, by rising mask.
-- More than ``steps`` steps to follow the scored fold: the pick is made from the candidates, by rising mask.
-  The fold changes its pick that often only if scored and unscored combinations come to equally good masks
-  again and again.
+- If one table would need more than ``pairs`` intersections of different masks, ``superset`` builds it
+  instead. Masks, preference, the structural pick and the scores of preferred hints remain exact, and with
+  strategy ``none`` so does the chosen hint. A non-preferred candidate gets its score from each resource's
+  first hint that contains its mask. That is exact if these hints have no other node in common. The scored
+  pick among non-preferred candidates is then made from these scores, in ascending order of the masks.
+- If following the fold takes more than ``steps`` steps, the scored pick is made from the candidates, in
+  ascending order of the masks. The fold changes its pick that often only if scored and unscored combinations
+  merge to equally good masks again and again.
 
-No user can see the first: it takes more than 10 NUMA nodes, which the kubelet advises against, and then the
-kubelet has at least as many combinations to try as there are pairs. The second takes a provider that scores
-some of its hints and not others, which no manager of the kubelet does.
+Users reach neither limit in practice. The first takes more than 10 NUMA nodes, which the kubelet advises
+against, and then the kubelet has at least as many combinations to try as there are pairs. The second takes a
+provider that scores some of its hints and not others, which no manager of the kubelet does.
 """
 
 from __future__ import annotations
@@ -54,7 +58,7 @@ AGREEMENT, INTERSECTION = Agreement(), Intersection()
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """How much work exactness may take: pairs to meet, and steps of the scored fold."""
+    """The most work to spend on an exact result: intersections per table, and steps of the scored fold."""
 
     pairs: int = 2_000_000
     steps: int = 5_000_000
@@ -85,7 +89,7 @@ def fast_merge(
 
 
 class _Merging:
-    """The steps of one merge over the same offers."""
+    """The steps of one merge, which share the resources' hints."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Topology hints: what one provider offers, and the result of merging several offers."""
+"""Topology hints: those of one hint provider, and those that result from merging several."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ ANY_NODE = Hint(None, preferred=True)
 """The hint of a provider that has no preference."""
 
 NO_NODE = Hint(None, preferred=False)
-"""The hint that stands for a resource no NUMA node set can give."""
+"""The hint that stands for a resource that no set of NUMA nodes can provide."""
 
 
 class LazyHints(Sequence[Hint]):

@@ -1,8 +1,8 @@
 """Combinations of the providers' hints, one hint per resource. Follows kubelet ``policy.go``.
 
-The kubelet walks a provider's resources in Go's random map order; here they are taken by sorted name, so
-that equal offers always merge to equal results. The order matters only where the comparison keeps the
-first of several hints with the same mask.
+The kubelet iterates over a provider's resources in Go's random map order. Here they are sorted by name, so
+that equal hints always merge to equal results. The order matters only where the comparison keeps the first of
+several hints with the same mask.
 """
 
 from __future__ import annotations
@@ -32,17 +32,17 @@ class ResourceHints:
 
 @dataclass(frozen=True, slots=True)
 class Merged:
-    """A merged hint and how it was selected; no selection where no combination of hints has a common node."""
+    """A merged hint and how it was selected. ``selection`` is ``None`` if no hints have a node in common."""
 
     hint: Hint
     selection: Selection | None
 
 
 def filter_providers_hints(providers_hints: ProvidersHints) -> tuple[ResourceHints, ...]:
-    """Flatten the offers to one entry per resource (``filterProvidersHints``).
+    """Flatten the providers' hints to one entry per resource (``filterProvidersHints``).
 
-    A provider without resources, and a resource without a list, have no preference: any node, preferred.
-    A resource with an empty list cannot be given: any node, not preferred.
+    A provider without resources, and a resource without a list, have no preference: any node, preferred. A
+    resource with an empty list cannot be allocated: any node, not preferred.
     """
     flat: list[ResourceHints] = []
     for provider in providers_hints:
@@ -56,9 +56,9 @@ def filter_providers_hints(providers_hints: ProvidersHints) -> tuple[ResourceHin
 
 
 def max_of_min_affinity_counts(filtered: Sequence[ResourceHints]) -> int:
-    """Return the width of the widest of the resources' narrowest affinities; 0 without any.
+    """Return the number of NUMA nodes that the most demanding resource needs (``maxOfMinAffinityCounts``).
 
-    ``maxOfMinAffinityCounts``: the narrowest mask that the most demanding resource can do with.
+    That is the largest width among the resources' narrowest hints, or 0 if no hint has a mask.
     """
     narrowest = (
         min((hint.mask.bit_count() for hint in entry.hints if hint.mask is not None), default=0)
@@ -72,8 +72,8 @@ def merge_permutation(
 ) -> Hint:
     """Merge one hint of each resource (``mergePermutation``, with the aggregated score).
 
-    The mask is the intersection within ``default_mask``. Preferred: all hints are, and all affinities are
-    equal. ``resources`` names the owner of each hint, for its weight.
+    The mask is the intersection within ``default_mask``. The result is preferred if all hints are preferred
+    and all their masks are equal. ``resources`` names the resource of each hint, which determines its weight.
     """
     merged, first, preferred = default_mask, None, True
     for hint in hints:

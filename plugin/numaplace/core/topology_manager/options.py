@@ -45,7 +45,7 @@ class PolicyName(StrEnum):
 
 
 PLACEMENT_POLICIES = (PolicyName.BEST_EFFORT, PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE)
-"""Those by which numaplace can place whole containers itself (``placement.policy``)."""
+"""The policies under which numaplace can place whole containers itself (``placement.policy``)."""
 
 
 class Stability(StrEnum):
@@ -66,7 +66,7 @@ class Stability(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PolicyOptions:
-    """How hints are compared, and on how large a machine."""
+    """The parsed ``topologyManagerPolicyOptions``."""
 
     prefer_closest: bool = False
     max_allowable_numa_nodes: int = DEFAULT_MAX_ALLOWABLE_NUMA_NODES
@@ -76,7 +76,7 @@ class PolicyOptions:
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """One known option: its stage, and how its text changes the options."""
+    """One known option: its stage, and the function that parses its value into ``PolicyOptions``."""
 
     stability: Stability
     apply: Callable[[PolicyOptions, str], PolicyOptions]
@@ -124,7 +124,7 @@ OPTIONS: Mapping[str, Option] = {
     NUMA_ALLOCATION_STRATEGY: Option(Stability.ALPHA, _strategy),
     NUMA_SCORE_WEIGHTS: Option(Stability.ALPHA, partial(_weights, parse_weights)),
 }
-"""As the text of KEP-6007 has them."""
+"""The options as KEP-6007 specifies them. Kubelet 1.38 parses the weights differently."""
 _SINCE_1_38 = {
     **OPTIONS,
     NUMA_SCORE_WEIGHTS: Option(Stability.ALPHA, partial(_weights, parse_kubelet_weights)),
@@ -142,9 +142,11 @@ def parse_options(
     """Parse ``topologyManagerPolicyOptions`` (``NewPolicyOptions``).
 
     ``alpha`` and ``beta`` are the feature gates ``TopologyManagerPolicyAlphaOptions`` and
-    ``TopologyManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none.
-    Raises ``OptionError`` for the first refused option in the order of the names: unknown, gate off, or a
-    wrong value. ``minor``, if not 0, selects the options of that kubelet version in place of ``known``.
+    ``TopologyManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none. ``minor``, if
+    not 0, selects the options of that kubelet version in place of ``known``.
+
+    Raises ``OptionError`` for the first option, by name, that is unknown, whose gate is off, or whose value
+    is invalid.
     """
     parsed = PolicyOptions()
     if minor >= V1_38:

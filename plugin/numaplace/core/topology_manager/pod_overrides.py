@@ -1,4 +1,4 @@
-"""A pod's own strategy and weights, by annotations, where the node allows it (``placement.podOverrides``)."""
+"""Applies a pod's annotations for strategy and weights, if ``placement.podOverrides`` allows them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from numaplace.util.errors import OptionError
 
 @dataclass(frozen=True, slots=True)
 class Overridden:
-    """The options for a pod, and a sentence for each annotation that does not count."""
+    """The options for a pod, and a message for each annotation that was ignored."""
 
     options: PolicyOptions
     ignored: tuple[str, ...] = ()

@@ -16,12 +16,12 @@ from numaplace.core.topology_manager.options import PolicyOptions
 class Selection:
     """The outcome of one selection.
 
-    ``chosen`` is the pick; ``structural`` is the pick of the same hints without scores.
-    ``candidates`` holds one hint per distinct mask, by rising mask: the chosen one for its own mask, for
-    another mask the first preferred hint, or the first one if none is preferred.
-    ``rule`` is what separates ``chosen`` from the runner-up, which is the pick if no hint had the chosen
-    mask; ``only-candidate`` without a runner-up. So "score" means that some other node set was as good by
-    structure and lost on its score, whether or not the structural pick is the same.
+    - ``chosen`` is the best hint. ``structural`` is the hint that would be best if scores were ignored.
+    - ``candidates`` holds one hint per distinct mask, in ascending order. For the chosen mask that is
+      ``chosen``. For another mask it is the first preferred hint, or the first hint if none is preferred.
+    - ``rule`` separates ``chosen`` from the runner-up, which is the best candidate with another mask. It is
+      ``only-candidate`` if there is no runner-up. So ``score`` means that another set of NUMA nodes tied on
+      all earlier rules and lost on its score, even if ``structural`` equals ``chosen``.
     """
 
     chosen: Hint
@@ -43,9 +43,9 @@ def select(
     options: PolicyOptions,
     best_non_preferred: int,
 ) -> Selection | None:
-    """Fold merged hints, in their order, into the best one; ``None`` if all masks are empty.
+    """Compare merged hints in their order and return the best; ``None`` if all masks are empty.
 
-    One pass: the structural pick is carried along. ``best_non_preferred`` is the count of
+    The same pass also finds the best hint without scores. ``best_non_preferred`` is the result of
     ``max_of_min_affinity_counts``. Never raises; repeated calls give equal results.
     """
     criteria = criteria_for(topology, policy, options=options, best_non_preferred=best_non_preferred)
@@ -71,10 +71,10 @@ def select(
 
 
 def conclude(by_mask: dict[int, Hint], *, chosen: Hint, structural: Hint, criteria: Criteria) -> Selection:
-    """Return the outcome of a selection that has been made.
+    """Build the ``Selection`` for hints that have already been chosen.
 
-    ``by_mask`` holds the first preferred hint of each mask, or the first one, in the order of the masks'
-    first hints. The chosen one is put in there.
+    ``by_mask`` holds each mask's first preferred hint, or else its first hint, in the order in which the
+    masks first occurred. This function stores ``chosen`` in it.
     """
     by_mask[chosen.mask or 0] = chosen
     return Selection(

@@ -1,13 +1,16 @@
-"""First combinations by transforms over the lattice of masks, for resources with very many hints.
+"""Builds the table of merged masks (``terms.Table``) for resources with very many hints.
 
-The cost is a few passes over all masks of the machine per resource (n times 2^n steps for n NUMA nodes),
-whatever the number of hints, where meeting the hints pairwise would cost its square.
+Intersecting hints pairwise costs the square of their number. This module instead makes a few passes over all
+masks of the machine for each resource: n times 2^n steps for n NUMA nodes, however many hints there are.
 
-For each mask, each resource's first hint that contains it is found. If these hints have nothing else in
-common, they are the first combination that comes to the mask, since no combination that comes to it holds an
-earlier hint. If they have more in common, some other combination may come to the mask: whether one does is
-found by inclusion and exclusion over the number of hints that contain each mask. Its sums are then
-taken from the first hints that contain the mask; the true first combination is not searched.
+The table needs, for each mask, the first combination of one hint per resource that merges to exactly that
+mask. So for each mask, we find each resource's first hint that contains it:
+
+- If these hints have no other node in common, they are that first combination, because no earlier hint
+  contains the mask.
+- If they have more nodes in common, another combination may still merge to the mask. Inclusion and exclusion,
+  over the number of hints that contain each mask, shows whether one does. The score sums are then
+  approximated by those of the first hints; we do not search for the true first combination.
 """
 
 from __future__ import annotations
@@ -18,14 +21,14 @@ from operator import add, and_, mul, sub
 from numaplace.core.topology_manager.terms import Sums, Table, Term
 
 MAX_NODES = 20
-"""Above it, all masks of a machine are too many to hold."""
+"""With more NUMA nodes, the list of all masks takes too much memory."""
 
 
 def first_by_superset(levels: Sequence[Sequence[Term]], *, nodes: Sequence[int]) -> Table:
-    """Return the masks that combinations come to, rising, with sums as above.
+    """Return the masks that some combination merges to, in ascending order, each with its score sums.
 
-    ``levels`` are the resources' terms for ``Intersection``; ``nodes`` the machine's ids, ascending, at most
-    ``MAX_NODES``.
+    ``levels`` has each resource's terms for ``Intersection``. ``nodes`` are the machine's NUMA node ids in
+    ascending order, at most ``MAX_NODES``.
     """
     masks = _all_masks(nodes)
     place = {mask: index for index, mask in enumerate(masks)}
@@ -48,7 +51,7 @@ def first_by_superset(levels: Sequence[Sequence[Term]], *, nodes: Sequence[int])
 
 
 def _all_masks(nodes: Iterable[int]) -> list[int]:
-    """Return all masks over the nodes, rising: bit i of a mask's place stands for the i-th node."""
+    """Return all masks over the nodes, ascending. Bit i of a mask's index stands for the i-th node."""
     masks = [0]
     for node in nodes:
         masks += [mask | 1 << node for mask in masks]
@@ -65,7 +68,7 @@ def _first_containing(terms: Sequence[Term], place: dict[int, int]) -> list[int]
 
 
 def _combinations_of(levels: Sequence[Sequence[Term]], place: dict[int, int]) -> list[int]:
-    """Return, per mask, the number of combinations that come to exactly this mask."""
+    """Return, per mask, the number of combinations that merge to exactly this mask."""
     containing = [1] * len(place)
     for terms in levels:
         counts = [0] * len(place)
@@ -76,10 +79,11 @@ def _combinations_of(levels: Sequence[Sequence[Term]], place: dict[int, int]) ->
 
 
 def _over_supersets(values: list[int], fold: Callable[[int, int], int]) -> list[int]:
-    """Fold into each mask's value, node by node, the value of the mask that has this node too.
+    """Combine each mask's value with the values of all its supersets, in place.
 
-    With ``add`` and ``min`` each mask ends with the sum or the least of all its supersets' values; ``sub``
-    undoes ``add``. Works in slices, the fewer of the two ways to cut them. Changes ``values``.
+    For one NUMA node after another, each mask without that node takes in the value of the same mask with it.
+    With ``add`` or ``min``, each mask ends with the sum or the minimum over its supersets; ``sub`` undoes
+    ``add``. For speed, it works on slices of the list, strided or contiguous, whichever needs fewer.
     """
     size, step = len(values), 1
     while step < size:

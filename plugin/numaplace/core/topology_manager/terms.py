@@ -1,13 +1,20 @@
-"""Combinations of one hint per resource, without walking their product.
+"""The tables with which ``fast_merge`` avoids enumerating all combinations of one hint per resource.
 
-A combination is the meeting of its hints' keys, and the sums that make its score. There are two meetings:
+Each hint becomes a *term*: a *key*, which stands for its mask, and its contribution to the weighted score.
+The terms of a combination are merged by adding up the contributions and *meeting* the keys. There are two
+ways to meet keys:
 
-- ``Intersection``: keys are affinity masks within the machine; the merged mask is what all have in common.
-- ``Agreement``: keys are the affinities of preferred hints; they meet only if they are the same one. These
-  are the preferred combinations: all hints preferred, all affinities equal (``mergePermutation``).
+- ``Intersection`` gives the merged mask of any combination. Its keys are masks within the machine, and two
+  keys meet in the nodes that they have in common.
+- ``Agreement`` gives the preferred combinations, in which all hints are preferred and all masks are equal
+  (``mergePermutation``). Its keys are the masks of preferred hints, and two keys meet only if they are equal.
 
-A hint for any node meets every key. Many combinations come to the same key, so one resource after another
-is met with a table of keys instead of with all combinations of the resources behind it.
+A hint for any node meets every key. Many combinations result in the same key. So each resource is combined
+with a table of the distinct keys of the later resources, instead of with all their combinations.
+
+For example, a resource has hints for the nodes {0} and {0,1}, and the later resources can merge to {0} or
+{1}. By intersection, the new table has {0}, first reached with the first hint, and {1}, reached with the
+second.
 """
 
 from __future__ import annotations
@@ -22,11 +29,11 @@ from numaplace.core.topology_manager.score import UNSCORED
 ANY_KEY = -1
 """The key that meets every key and leaves it as it is (all bits set)."""
 NO_KEY = 0
-"""What two keys that do not meet come to: a combination without a common node."""
+"""The result of two keys that do not meet. Such a combination has no common node."""
 
 
 class Sums(NamedTuple):
-    """What the scored hints of a combination add up to: weight times score, and weight."""
+    """The two sums over a combination's scored hints: ``points`` of weight times score, and ``weight``."""
 
     points: int
     weight: int
@@ -38,7 +45,7 @@ class Sums(NamedTuple):
 
 
 class Term(NamedTuple):
-    """One hint as a part of combinations: its key, and what it adds to their sums."""
+    """One hint, reduced to its key and its contributions to a combination's ``Sums``."""
 
     key: int
     points: int
@@ -46,18 +53,19 @@ class Term(NamedTuple):
 
 
 Table = dict[int, Sums]
-"""The keys that combinations come to, in the order of their first combinations, with the sums of these.
+"""Each key that some combination results in, with the sums of the first such combination.
 
-Combinations are in lexicographic order of the hints' positions, as the plain merge walks them.
+Combinations are in lexicographic order of the hints' positions, as the kubelet tries them. The keys are in
+the order of their first combinations.
 """
 
 Best = dict[int, int]
-"""The keys that combinations of one weight come to, with the greatest points of each."""
+"""Each key that the combinations of one total weight result in, with the most points that they reach."""
 
 
 @dataclass(frozen=True, slots=True)
 class Aim:
-    """The masks to come to, all ``width`` wide and within the machine's ``default_mask``."""
+    """The merged masks that a search is for. Each has ``width`` nodes, all within ``default_mask``."""
 
     masks: frozenset[int]
     width: int
@@ -65,25 +73,25 @@ class Aim:
 
 
 class Meeting(Protocol):
-    """How keys meet."""
+    """A way to merge the keys of two terms: ``Intersection`` or ``Agreement``."""
 
     def terms(self, hints: Iterable[Hint], weight: int, *, default_mask: int) -> list[Term]:
         """Return the terms of one resource's hints, in order, without those that meet nothing."""
 
     def meet(self, a: int, b: int) -> int:
-        """Return what two keys come to."""
+        """Return the merged key, or ``NO_KEY`` if the keys do not meet."""
 
     def improve(self, best: Best, term: Term, rest: Best) -> None:
-        """Put a term in front of what ``rest`` holds the best points of, and raise those of ``best``.
+        """Combine the term with each entry of ``later``, and keep in ``best`` the most points for each key.
 
-        Takes ``term.points`` as they are; the entry of ``NO_KEY``, if any, means nothing.
+        ``term.points`` is added with whichever sign it has. Callers must ignore an entry for ``NO_KEY``.
         """
 
     def leads_to(self, key: int, aim: Aim) -> bool:
-        """Return whether a key may come to a mask of the aim; true too often rather than too rarely."""
+        """Return whether the key may still merge to a mask of ``aim``. It may err only by returning true."""
 
     def first(self, terms: Sequence[Term], rest: Table) -> Table:
-        """Put a resource in front of the resources of a table."""
+        """Return the table for one resource's ``terms``, followed by the resources of the table ``later``."""
 
 
 class Intersection:
@@ -108,13 +116,13 @@ class Intersection:
                 best[met] = value
 
     def leads_to(self, key: int, aim: Aim) -> bool:
-        """Accept the masks, and what is wider: one of them may be within."""
+        """Accept the masks of ``aim``, and all wider keys, because those may contain one of them."""
         return key & aim.default_mask in aim.masks or key.bit_count() > aim.width
 
     def first(self, terms: Sequence[Term], rest: Table) -> Table:
         table: Table = {NO_KEY: Sums(0, 0)}
         for key, points, weight in _distinct(terms):
-            # What the key can still add is known beforehand, and mostly found long before the rest ends.
+            # We know beforehand which masks this key can add, and usually find them all early in the loop.
             missing = {mask for mask in _submasks(key, rest) if mask not in table}
             if not missing:
                 continue
@@ -133,7 +141,7 @@ class Agreement:
     """Equal affinities of preferred hints meet."""
 
     def terms(self, hints: Iterable[Hint], weight: int, *, default_mask: int) -> list[Term]:
-        """Take the preferred hints that have a node of the machine, or want any."""
+        """Take the preferred hints that have a node of the machine, or that accept any node."""
         return [
             Term(ANY_KEY if hint.mask is None else hint.mask, *_sums(hint, weight))
             for hint in hints
@@ -170,7 +178,7 @@ class Agreement:
 
 
 def _sums(hint: Hint, weight: int) -> tuple[int, int]:
-    """Return what a hint adds; nothing for one that has no affinity or no score."""
+    """Return the hint's points and weight. Both are 0 if it has no mask or no score."""
     return (weight * hint.score, weight) if hint.mask is not None and hint.score > 0 else (0, 0)
 
 
@@ -183,7 +191,11 @@ def _distinct(terms: Iterable[Term]) -> Iterable[Term]:
 
 
 def _submasks(key: int, rest: Table) -> Iterable[int]:
-    """Return the masks within ``key`` but the empty one, or what it meets in ``rest`` if that is less."""
+    """Return the masks that ``key`` can merge to, or a superset of them.
+
+    These are its non-empty submasks, or its intersections with the keys of ``later`` if there are fewer of
+    those.
+    """
     if 1 << key.bit_count() > len(rest):
         yield from {key & other for other in rest}
         return

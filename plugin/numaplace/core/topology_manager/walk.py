@@ -1,11 +1,16 @@
-"""The scored pick among structurally equal combinations, as the plain fold makes it, without its product.
+"""Finds the hint that the strategy picks among combinations that tie before scores count.
 
-The fold keeps a current hint and replaces it by each combination that beats it, in lexicographic order. What
-beats what is not an order here: a mask that comes back with another score never replaces itself, and scores
-pass over unscored hints. So the fold itself is followed, but only into branches that can change it: per
-resource, a table tells which masks the resources behind it can still come to, and with which best sums.
+The kubelet tries all combinations of one hint per resource in lexicographic order, and replaces its current
+hint by each one that beats it. We call that the *fold*. The result can depend on the order: a hint never
+replaces one with the same mask, whatever their scores, and scores do not count against an unscored hint. So
+it is not enough to look for the best score, and this module follows the fold itself, as a depth-first search
+with one level per resource.
 
-For a strategy that prefers the lowest score, points are negative here, so that greater ones are better.
+It enters only the branches that can change the current hint. To tell which, a table for each resource lists
+the masks that the later resources can still merge to, and the most points that they can add. ``terms``
+defines *term*, *key* and *points*.
+
+For a strategy that prefers the lowest score, points are negated here, so that more points are always better.
 """
 
 from __future__ import annotations
@@ -20,11 +25,14 @@ from numaplace.core.topology_manager.score import UNSCORED
 from numaplace.core.topology_manager.terms import ANY_KEY, NO_KEY, Aim, Best, Meeting, Sums, Term
 
 Tail = dict[int, Best]
-"""What the last resources can come to, per sum of their weights."""
+"""The keys that the last few resources can merge to, with their most points, for each total weight."""
 
 
 class Goals(NamedTuple):
-    """The masks that branches of equal weight can come to, with the best points of each, and of all."""
+    """The wanted masks that a branch can reach with one total ``weight`` of the later resources.
+
+    ``points`` has the most points for each mask, and ``greatest`` is the largest of those.
+    """
 
     weight: int
     greatest: int
@@ -36,7 +44,10 @@ class OutOfStepsError(Exception):
 
 
 class Walk:
-    """One walk over the combinations of ``levels`` that come to a mask of ``aim``, all structurally equal."""
+    """One search over the combinations that merge to a mask of ``aim``.
+
+    ``levels`` has each resource's terms.
+    """
 
     def __init__(
         self, levels: Sequence[Sequence[Term]], meeting: Meeting, *, aim: Aim, strategy: Strategy
@@ -51,8 +62,8 @@ class Walk:
             ]
             for terms in levels
         ]
-        # Per tail and weight: the keys by falling points, and the best points of all, which are often enough
-        # to leave a branch without its goals.
+        # For each tail and weight, sort the keys by descending points. The first entry is an upper bound,
+        # which often rules out a branch without computing its ``Goals``.
         self._ordered = [
             [
                 (weight, sorted(best.items(), key=lambda item: -item[1]))
@@ -68,10 +79,10 @@ class Walk:
         self._score = UNSCORED
 
     def pick(self, *, preferred: bool, steps: int) -> Hint:
-        """Return the hint that the fold ends with; ``preferred`` is that of all the combinations.
+        """Return the hint that the fold ends with. ``preferred`` says whether the combinations are preferred.
 
-        At least one combination must come to one of the masks. ``OutOfStepsError`` if more than ``steps``
-        comparisons are needed.
+        At least one combination must merge to one of the masks. Raises ``OutOfStepsError`` if more than
+        ``steps`` comparisons are needed.
         """
         self._steps = steps
         self._visit(0, ANY_KEY, Sums(0, 0))
@@ -89,7 +100,7 @@ class Walk:
                 self._visit(depth + 1, met, added)
 
     def _can_change(self, depth: int, key: int, sums: Sums) -> bool:
-        """Return whether a combination beats the current hint that has this branch up to ``depth``."""
+        """Return whether the current hint loses to some combination that starts with this branch."""
         if not any(self._may_beat(bound, weight, sums) for weight, bound in self._bounds[depth]):
             return False
         found = self._goals[depth].get(key)
@@ -99,7 +110,7 @@ class Walk:
         return any(self._can_beat(goals, sums) for goals in found)
 
     def _may_beat(self, points: int, weight: int, sums: Sums) -> bool:
-        """Return whether the current hint does not win against these points; a tie may be won by mask."""
+        """Return whether these points at least tie with the current hint. A lower mask can win a tie."""
         if self._mask is None:
             return True
         best_score = self._score_of(sums.points + points, sums.weight + weight)
@@ -129,7 +140,10 @@ class Walk:
             raise OutOfStepsError
 
     def _goals_from(self, depth: int, key: int) -> list[Goals]:
-        """Return what a key can come to; the best keys behind it first, so that most need not be tried."""
+        """Return the wanted masks that ``key`` can still merge to.
+
+        The later resources' keys are tried by descending points, so the first hit for a mask is its best.
+        """
         default_mask = self._aim.default_mask
         within = key & default_mask
         reachable = {mask for mask in self._aim.masks if mask & within == mask}
@@ -147,7 +161,7 @@ class Walk:
         return found
 
     def _all_tails(self) -> list[Tail]:
-        """Return the tail behind each resource; that of the last one is empty."""
+        """Return, for each resource, the ``Tail`` of the resources after it."""
         tails: list[Tail] = [{0: {ANY_KEY: 0}}]
         for terms in reversed(self._levels[1:]):
             tails.append(self._longer(terms, tails[-1]))

@@ -24,10 +24,10 @@ _BLANKS = " \t\r\n"
 
 @dataclass(frozen=True, slots=True)
 class Weights:
-    """How much each resource counts in a score: 0 excludes it, an unnamed one weighs ``unnamed``.
+    """How much each resource counts in a score. A weight of 0 excludes the resource.
 
-    ``entries`` are (resource, weight) in the order of the names; made by ``parse_weights`` or
-    ``weights_from_mapping``, which check them.
+    ``entries`` are (resource, weight), sorted by name. All other resources have the weight ``unnamed``.
+    ``parse_weights`` and ``weights_from_mapping`` validate the entries.
     """
 
     entries: tuple[tuple[ResourceName, int], ...] = ()
@@ -42,7 +42,7 @@ class Weights:
 
     @property
     def text(self) -> str:
-        """The canonical option string, sorted by name; equal weights have equal text, no entries none."""
+        """The canonical option string, sorted by name. It is empty if there are no entries."""
         return ",".join(f"{name}={weight}" for name, weight in self.entries)
 
 
@@ -78,7 +78,7 @@ def parse_kubelet_weights(text: str) -> Weights:
 
 
 def weights_from_mapping(mapping: Mapping[str, object]) -> Weights:
-    """Make weights from a map of resource to integer, as YAML gives it; same refusals as the string."""
+    """Make weights from a YAML map of resource to integer. Raises ``OptionError`` like ``parse_weights``."""
     return _collect(partial(_entry, name, value) for name, value in mapping.items())
 
 
@@ -117,7 +117,7 @@ def _split(entry: str) -> tuple[str, int]:
     if not _DIGITS.fullmatch(value):
         raise _EntryError(entry, _why_not(value))
     digits = value.lstrip("0") or "0"
-    # Checked by length first: int() refuses texts of thousands of digits with an error of its own.
+    # Check the length first, because int() raises its own error for thousands of digits.
     if len(digits) > len(str(MAX_WEIGHT)):
         raise _EntryError(entry, f'weight "{value}" is above {MAX_WEIGHT}')
     return name, _in_range(entry, int(digits))
