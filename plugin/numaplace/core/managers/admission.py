@@ -31,14 +31,14 @@ TOPOLOGY_AFFINITY_ERROR = "TopologyAffinityError"
 TOPOLOGY_AFFINITY_MESSAGE = "Resources cannot be allocated with Topology locality"
 UNEXPECTED_ADMISSION_ERROR = "UnexpectedAdmissionError"
 OWN_REASONS = frozenset({"SMTAlignmentError"})
-"""Reasons of managers that reach the pod's status as they are; all others read as unexpected."""
+"""The managers' reasons that appear unchanged in a pod's status. The others are reported as unexpected."""
 
 _MANAGER_REASONS = frozenset({TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR, *OWN_REASONS})
 _SHARED_REASONS = frozenset({"OutOfcpu", "OutOfmemory"})
-"""Reasons of the check of the whole node (``node_fit``) and, from 1.38, of the CPU and memory managers."""
+"""Reasons that both the node-wide check (``node_fit``) and, from 1.38, the CPU and memory managers give."""
 
 NO_AFFINITY = Hint(None, preferred=False)
-"""What a manager sees for a container that the Topology Manager has not considered (policy ``none``)."""
+"""The hint that managers get under policy ``none``, where the Topology Manager computes no affinity."""
 
 Hints = Mapping[ResourceName, Sequence[Hint] | None]
 
@@ -82,10 +82,10 @@ class Decision:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """Whether a pod is admitted, with the kubelet's reason and message if not, and the decisions on the way.
+    """The result of a pod's admission, with the kubelet's reason and message if the pod is rejected.
 
-    ``affinities`` holds the hint that each container was allocated with, in order; the ones after a failure
-    are missing. ``error`` is that of the manager that rejected the last of these containers.
+    ``affinities`` holds the hint that each container was allocated with, in order; the containers after a
+    failure are missing. ``error`` comes from the manager that rejected the last of these containers.
     """
 
     admitted: bool

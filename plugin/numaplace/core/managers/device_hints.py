@@ -115,9 +115,11 @@ def device_hints(
 ) -> Sequence[Hint]:
     """Return a hint for each set of device-bearing NUMA nodes that can hold the request, narrow sets first.
 
-    ``devices`` are all published ones, healthy or not: they decide which width is preferred. Their number per
-    distinct mask is what matters, so the work grows with NUMA nodes, not with devices. ``over_all_nodes`` is
-    what kubelets before 1.36 do: nodes without devices are in the sets, too. The same ones are preferred.
+    ``devices`` are all published devices, healthy or not; they determine which width is preferred. They are
+    counted per distinct mask, so the work grows with the number of NUMA nodes, not of devices.
+
+    With ``over_all_nodes``, the sets also include NUMA nodes without devices, as in kubelets before 1.36.
+    That does not change which sets are preferred.
     """
     known = sum(1 << node for node in numa_nodes)
     table = DeviceTable.of(devices)
@@ -156,7 +158,10 @@ def _masks_over(nodes: tuple[int, ...]) -> tuple[int, ...]:
 
 
 def _counts(by_mask: Mapping[int, int], masks: Sequence[int]) -> dict[int, int]:
-    """Return for each mask how many devices touch it. A mask follows the one without its lowest node."""
+    """Return how many devices are on the NUMA nodes of each mask.
+
+    In ``masks``, each mask must come after the mask that lacks only its lowest node.
+    """
     counts = {0: 0}
     for mask in masks:
         low = mask & -mask

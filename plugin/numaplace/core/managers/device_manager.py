@@ -32,7 +32,7 @@ DeviceNodes = Mapping[DeviceId, tuple[int, ...]]
 
 @dataclass(frozen=True, slots=True)
 class ContainerRequest:
-    """One container's device requests, in the order in which the kubelet walks them (a map: at random)."""
+    """One container's device requests, in the order of allocation. The real kubelet's order is random."""
 
     pod: PodUid
     name: str
@@ -51,8 +51,11 @@ class AllocateCall:
 
 Call = PreferredCall | AllocateCall
 Calls = Generator[Call, Sequence[DeviceId] | None, None]
-"""Yields calls. A ``PreferredCall`` is sent its reply, an ``AllocateCall`` anything; a plugin's failure is
-thrown in as ``PeerError`` and comes out again."""
+"""A generator of the kubelet's calls to the plugins.
+
+The driver sends the plugin's response back for a ``PreferredCall``, and any value for an ``AllocateCall``. It
+throws a plugin's failure into the generator as ``PeerError``, which the generator raises again.
+"""
 
 
 class DeviceManager:
@@ -67,20 +70,20 @@ class DeviceManager:
         self._reusable_of: PodUid | None = None
 
     def publish(self, resource: ResourceName, devices: Iterable[Device] | Mapping[DeviceId, Device]) -> None:
-        """Take a ListAndWatch message: it replaces all devices of the resource."""
+        """Apply a ListAndWatch message, which replaces all devices of the resource."""
         self._devices[resource] = DeviceTable.of(devices)
 
     def lose(self, resource: ResourceName) -> None:
-        """Turn the devices unhealthy, because the last plugin of the resource is gone; the resource stays."""
+        """Mark the devices unhealthy, because the resource's last plugin is gone. The resource stays."""
         if resource in self._devices:
             self.publish(resource, [replace(one, healthy=False) for one in self._devices[resource].values()])
 
     def forget(self, resource: ResourceName) -> None:
-        """Drop a resource whose plugin stayed away for the kubelet's grace period (5 minutes)."""
+        """Drop a resource whose plugin was unavailable for the kubelet's grace period (5 minutes)."""
         self._devices.pop(resource, None)
 
     def restart(self) -> None:
-        """Keep what the checkpoint keeps: allocations and resource names, but no device."""
+        """Simulate a kubelet restart. The checkpoint keeps allocations and resource names, but no devices."""
         self._devices = {resource: DeviceTable() for resource in self._devices}
         self._reusable, self._reusable_of = {}, None
         self._count_in_use()
@@ -107,7 +110,7 @@ class DeviceManager:
         return NO_DEVICES if devices is None else devices.healthy.difference(self._in_use.get(resource, ()))
 
     def held(self, pod: PodUid, container: str) -> Mapping[ResourceName, DeviceNodes]:
-        """Return what a container holds, by resource in the order of allocation."""
+        """Return a container's devices, by resource in the order of allocation."""
         return dict(self._held.get(pod, {}).get(container, {}))
 
     def knows(self, resource: ResourceName) -> bool:
@@ -135,8 +138,8 @@ class DeviceManager:
     def allocate(self, request: ContainerRequest, *, active: Collection[PodUid]) -> Calls:
         """Run one container's admission. ``active`` are the pods that keep their devices, this one included.
 
-        A resource that no plugin has registered is skipped, as in the kubelet. Raises
-        ``AllocationError``; what earlier resources of the container got stays until the pod is inactive.
+        A resource that no plugin has registered is skipped, as in the kubelet. Raises ``AllocationError``;
+        the devices of the container's earlier resources then stay allocated until the pod is inactive.
         """
         if self._reusable_of != request.pod:
             self._reusable, self._reusable_of = {}, request.pod
@@ -167,7 +170,10 @@ class DeviceManager:
     def _choose(
         self, request: ContainerRequest, resource: ResourceName, *, size: int
     ) -> Generator[Call, Sequence[DeviceId] | None, frozenset[DeviceId]]:
-        """Run ``devices_to_allocate``; all that it has taken so far counts as in use, also if it fails."""
+        """Run ``devices_to_allocate``.
+
+        The devices that it has taken count as in use, even if it then fails.
+        """
         held = self._held.get(request.pod, {}).get(request.name, {}).get(resource)
         steps = devices_to_allocate(
             AllocationRequest(

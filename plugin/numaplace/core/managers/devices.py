@@ -1,8 +1,8 @@
 """Which devices of one resource a container gets: the kubelet's steps for one resource of one container.
 
-The steps are a generator, so that a synchronous simulator and an asynchronous emulator drive the same code:
-it yields a ``PreferredCall`` where the kubelet asks the plugin, is sent the plugin's reply, and returns the
-devices. Hints are elsewhere: here the mask is given.
+The steps are a generator, so that a synchronous simulator and an asynchronous emulator drive the same code.
+It yields a ``PreferredCall`` where the kubelet calls GetPreferredAllocation, receives the plugin's response,
+and returns the devices. The NUMA affinity is an input here; ``device_hints`` computes the hints for it.
 
 Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager/manager.go``: ``devicesToAllocate``,
 ``filterByAffinity``, ``deviceHasTopologyAlignment``.
@@ -20,7 +20,7 @@ from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.util.errors import AllocationError
 
 PickOrder = Callable[[Iterable[DeviceId]], Sequence[DeviceId]]
-"""The order in which a set of devices is walked. The kubelet walks its sets in random order."""
+"""Orders a set of devices for taking them one by one. The real kubelet's order is random."""
 
 NO_DEVICES: frozenset[DeviceId] = frozenset()
 
@@ -63,9 +63,9 @@ class AllocationRequest:
 
 @dataclass(frozen=True, slots=True)
 class PreferredCall:
-    """The kubelet asks the plugin now. The ids are in the order in which the kubelet would send them.
+    """A call of GetPreferredAllocation. The ids are in the order in which the kubelet would send them.
 
-    ``must_include`` are taken already; ``size`` counts them.
+    ``must_include`` are the devices that the kubelet has already taken. ``size`` includes them.
     """
 
     resource: ResourceName
@@ -130,7 +130,7 @@ class _Taking:
 
 
 def _healthy_devices(request: AllocationRequest) -> frozenset[DeviceId]:
-    """Return the healthy devices; ``AllocationError`` where the kubelet refuses before it counts."""
+    """Return the healthy devices. Raises ``AllocationError`` if one of the kubelet's health checks fails."""
     if request.devices is None:
         raise AllocationError(
             f"no device plugin has registered {request.resource}", reason=AllocationFailure.UNREGISTERED
@@ -151,15 +151,15 @@ def _healthy_devices(request: AllocationRequest) -> frozenset[DeviceId]:
 def devices_to_allocate(
     request: AllocationRequest, pick: PickOrder = natural_order
 ) -> Generator[PreferredCall, Sequence[DeviceId] | None, frozenset[DeviceId]]:
-    """Yield the call that the kubelet makes, if any, take its reply and return the devices to allocate.
+    """Yield the kubelet's call, if any, receive its response, and return the devices to allocate.
 
-    At most one call is yielded. The reply is ``container_responses[0]``, or None if the plugin does not
-    offer GetPreferredAllocation or answered with no container response. Ids of the reply that are not free
-    (or not aligned, where the mask alone suffices) are ignored, superfluous ones are dropped in ``pick``
-    order, missing ones are filled up. An empty result means that Allocate is not to be called.
+    At most one call is yielded. The response is ``container_responses[0]``, or None if the plugin does not
+    offer GetPreferredAllocation or sent no container response. Ids that the call did not list as available
+    are ignored. Surplus ids are dropped in ``pick`` order, and missing ones are filled up. An empty result
+    means that the kubelet does not call Allocate.
 
-    Raises ``AllocationError`` with a reason of ``AllocationFailure``. An error of the plugin ends the steps:
-    close the generator; ``PreferredCall.must_include`` then stays marked as in use (``DeviceManager``).
+    Raises ``AllocationError`` with a reason of ``AllocationFailure``. If the plugin fails, close the
+    generator. ``DeviceManager`` then keeps ``PreferredCall.must_include`` marked as in use.
     """
     if request.held is not None and len(request.held) != request.size:
         raise AllocationError(

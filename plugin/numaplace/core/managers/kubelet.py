@@ -1,6 +1,7 @@
-"""A kubelet's resource managers together: pods are admitted or refused, and deleted.
+"""Combines the resource managers into a model of a kubelet, which admits, rejects and deletes pods.
 
-The managers' policies are pure; this holds their states. One admission at a time, as in a kubelet.
+The managers' policies are pure; this module holds their states. As in a kubelet, only one pod is admitted at
+a time.
 """
 
 from __future__ import annotations
@@ -20,14 +21,16 @@ from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.hint import Hint
 
 Answer = Callable[[PreferredCall, Pod, Container], Sequence[DeviceId] | None]
-"""A plugin's GetPreferredAllocation; ``None`` where it has none. Pod and container are not in the call: a
-plugin has to infer them."""
+"""Stands in for a plugin's GetPreferredAllocation, and returns ``None`` if the plugin does not offer it.
+
+The real call names neither the pod nor the container, so a real plugin has to infer them.
+"""
 
 S = TypeVar("S")
 
 
 class ResourcePolicy(Protocol[S]):
-    """The CPU or the memory manager's policy over its state ``S``, a value."""
+    """The policy of the CPU or the memory manager. ``S`` is its immutable state."""
 
     def initial_state(self) -> S: ...
 
@@ -36,14 +39,14 @@ class ResourcePolicy(Protocol[S]):
     def pod_hints(self, state: S, pod: Pod) -> Hints: ...
 
     def allocate(self, state: S, pod: Pod, container: Container, affinity: Hint) -> S:
-        """Return the state with the container's share taken; ``AllocationError`` if that cannot be."""
+        """Return the state with the container's resources allocated, or raise ``AllocationError``."""
         ...
 
     def remove(self, state: S, pod: PodUid, container: str) -> S: ...
 
 
 class RemovingProvider(HintProvider, Protocol):
-    """A hint provider that is notified of each container's end."""
+    """A hint provider that is notified when a container is removed."""
 
     def remove(self, pod: PodUid, container: str) -> None: ...
 
@@ -69,10 +72,10 @@ class StatefulProvider(Generic[S]):
 
 
 class DeviceProvider:
-    """The device manager as a ``HintProvider``; ``answer`` takes the plugins' place.
+    """The device manager as a ``HintProvider``. ``answer`` stands in for the device plugins.
 
-    The kubelet allocates a container's resources in random order. Here they go by name, and backwards while
-    ``backwards`` is set.
+    The kubelet allocates a container's resources in random order. Here they are sorted by name, in reverse
+    while ``backwards`` is set.
     """
 
     def __init__(
@@ -107,7 +110,7 @@ class DeviceProvider:
         )
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
-        """Play the container's device allocation."""
+        """Allocate the container's devices, and pass each GetPreferredAllocation to ``answer``."""
         request = ContainerRequest(
             pod=pod.uid,
             name=container.name,
@@ -136,8 +139,8 @@ class TopologyManager:
 class Kubelet:
     """The managers of one node. ``cpu`` and ``memory`` are those that the node is configured with.
 
-    ``fit`` is checked last; without it the node has room for all requests. ``hints_over_all_nodes``: as
-    kubelets before 1.36 make device hints (``device_hints``).
+    ``fit`` is the node-wide check of requests, which runs last; without it, every pod fits the node.
+    ``hints_over_all_nodes`` selects the device hints of kubelets before 1.36 (see ``device_hints``).
     """
 
     def __init__(
@@ -166,7 +169,10 @@ class Kubelet:
         return self._pods
 
     def admit(self, pod: Pod) -> Outcome:
-        """Admit a pod; a refused one leaves no state behind. ``start`` an admitted one before the next."""
+        """Admit a pod.
+
+        A rejected pod leaves no state. ``start`` an admitted pod before admitting the next.
+        """
         self.devices.active.add(pod.uid)
         outcome = admit(
             pod,
@@ -184,15 +190,15 @@ class Kubelet:
         return outcome
 
     def adopt(self, pod: Pod) -> None:
-        """Take over a pod that runs already; what it holds is put into the managers' states."""
+        """Register a pod that is already running. The caller puts its resources into the managers' states."""
         self.devices.active.add(pod.uid)
         self._pods[pod.uid] = pod
 
     def start(self, pod: Pod) -> None:
-        """Run an admitted pod: its init containers end before its containers start.
+        """Run an admitted pod: its init containers exit before its app containers start.
 
-        Only the memory manager releases an ended init container's share (``AddContainer``); CPUs and
-        devices that no later container of the pod took over stay with the pod until it is deleted.
+        Only the memory manager releases the resources of an exited init container (``AddContainer``). CPUs
+        and devices that no later container of the pod reused stay with the pod until it is deleted.
         """
         for container in pod.init_containers:
             if container.kind is ContainerKind.INIT:

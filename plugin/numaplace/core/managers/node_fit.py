@@ -1,10 +1,10 @@
 """The last check of an admission: whether the requests of all pods together fit the node.
 
-The managers know exclusive CPUs and the memory of Guaranteed pods only; here all requests count.
+The managers track only the exclusive CPUs and the memory of Guaranteed pods. This check counts all requests.
 
 Reimplements kubelet v1.37.2 ``lifecycle/predicate.go`` (``Admit``) with the scheduler's ``fitsRequest``
-(``noderesources/fit.go``), and ``nodestatus/setters.go`` (``MachineInfo``) for what is allocatable. Devices
-always fit here: the device manager has just allocated them (``UpdatePluginResources``).
+(``noderesources/fit.go``), and ``nodestatus/setters.go`` (``MachineInfo``) for the allocatable amounts.
+Devices always fit here, because the device manager has just allocated them (``UpdatePluginResources``).
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ NODE_FULL_MESSAGE = "Node didn't have enough resource"
 
 @dataclass(frozen=True, slots=True)
 class NodeFit:
-    """What the node has for pods: thousandths of a CPU, bytes by type, and the number of pods.
+    """The node's allocatable resources, in thousandths of a CPU and in bytes, and its limit on pods.
 
-    CPUs or memory that are not in ``allocatable`` are not limited; hugepages that are not do not exist.
+    If ``allocatable`` omits ``cpu`` or ``memory``, that resource is unlimited. If it omits a size of
+    hugepages, the node has none.
     """
 
     allocatable: Amounts
@@ -48,7 +49,7 @@ class NodeFit:
 
 
 def allocatable_amounts(capacity: Amounts, reservation: Amounts) -> dict[ResourceName, int]:
-    """Return what is left for pods; ``memory`` of the capacity includes the hugepages."""
+    """Return the allocatable amounts. In ``capacity``, ``memory`` includes the hugepages."""
     left = {name: max(0, amount - reservation.get(name, 0)) for name, amount in capacity.items()}
     if MEMORY in left:
         hugepages = sum(size for name, size in capacity.items() if name.startswith(HUGEPAGES_PREFIX))
@@ -57,7 +58,7 @@ def allocatable_amounts(capacity: Amounts, reservation: Amounts) -> dict[Resourc
 
 
 def _in_order(requests: Amounts) -> Iterator[ResourceName]:
-    """Yield what is requested in the kubelet's order; it takes hugepages in any."""
+    """Yield the requested resources as the kubelet checks them: CPU, memory, hugepages."""
     for name in (CPU, MEMORY, *sorted(one for one in requests if is_memory(one) and one != MEMORY)):
         if requests.get(name, 0) > 0:
             yield name

@@ -1,13 +1,14 @@
-"""Collect CPUs from the free ones, whole units first. Follows kubelet ``cpuAccumulator``.
+"""Collects CPUs from the free ones, whole units first. Follows kubelet ``cpuAccumulator``.
 
-Elements are always sorted by (free CPUs in them, id): the fullest that still has something first. Levels are
-walked from the outermost in, and an element that lies in several outer ones appears once in each, as in the
-kubelet. That matters on machines whose sockets and NUMA nodes cross: the kubelet then counts the element
-again when it is met again, and so does this code.
+A *unit* is a socket, a NUMA node, a cache or a core. Units are always sorted by their number of free CPUs and
+then by id, so the fullest unit that still has a free CPU comes first. The levels are visited from the
+outermost to the innermost. A unit that lies in several outer units appears once in each. That matters on
+machines whose sockets and NUMA nodes overlap without nesting: the kubelet then counts the unit more than
+once, and so does this code.
 
 Before 1.38, a socket or core counts as free if it has as many free CPUs as the average one has CPUs, and is
-then taken whole. Where cores or sockets are unequal (hybrid processors, CPUs offline) the kubelet so gives
-CPUs away that were not offered, even another container's; so does this code.
+then taken whole. Where cores or sockets are unequal (hybrid processors, offline CPUs), the kubelet can
+therefore assign CPUs that are not available, even those of another container. This code does the same.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from numaplace.core.managers.cpu.topology import CpuTopology, Level, Nested
 
 
 class Accumulator:
-    """``free`` CPUs to take from, the ``result`` so far, and how many are still ``needed``."""
+    """An allocation in progress: the ``free`` CPUs, the ``result`` so far, and how many are ``needed``."""
 
     def __init__(
         self, topology: CpuTopology, available: int, wanted: int, *, spread: bool, since_1_38: bool = False
@@ -102,7 +103,7 @@ class Accumulator:
         return list(dict.fromkeys(caches)) if self.since_1_38 else caches
 
     def sorted_cpus(self) -> list[int]:
-        """Return the free CPUs: core by core, or, spread, socket by socket in the order of the ids."""
+        """Return the free CPUs core by core. With ``spread``, return them socket by socket instead."""
         topology = self.topology
         if self._spread and self.since_1_38:
             return [cpu for socket in self.sorted_sockets() for cpu in self._across_cores(socket)]
@@ -128,7 +129,7 @@ class Accumulator:
             self._take_full_sockets()
 
     def take_full_second_level(self) -> None:
-        """Take the other of the two."""
+        """Take whole sockets if the first level was NUMA nodes, and whole NUMA nodes otherwise."""
         if self._numa_first:
             self._take_full_sockets()
         else:
@@ -186,7 +187,7 @@ class Accumulator:
                 return
 
     def _take_partial_uncore(self, cache: int) -> None:
-        """Take what is needed from the lowest free cores of the cache, if that is exactly what they give."""
+        """Take the needed CPUs from the cache's lowest free cores, if they yield exactly that many."""
         topology = self.topology
         per_core = topology.cpus_per_core
         wanted_cores = (self.needed + per_core - 1) // per_core

@@ -1,6 +1,6 @@
-"""Which CPUs a container gets: packed. Follows kubelet ``cpu_assignment.go``.
+"""Chooses a container's CPUs by packing them. Follows kubelet ``cpu_assignment.go``.
 
-Sets of CPUs are bits here (``bits.py``). ``distribution.py`` distributes CPUs over NUMA nodes.
+Sets of CPUs are bit masks here (``bits.py``). ``distribution.py`` distributes CPUs over NUMA nodes instead.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ def take_by_topology_packed(
 ) -> int:
     """Take ``wanted`` of the ``available`` CPUs, filling the fullest parts first.
 
-    Whole sockets and NUMA nodes, then, with ``prefer_uncore``, last-level caches, whole cores (not with
-    ``spread``, which is ``distribute-cpus-across-cores``), single CPUs. Port of
+    It takes, in this order: whole sockets and NUMA nodes; last-level caches, with ``prefer_uncore``; whole
+    cores, unless ``spread`` (``distribute-cpus-across-cores``) is set; and single CPUs. Port of
     ``takeByTopologyNUMAPacked``. Raises ``AllocationError`` with a reason of ``CpuRefusal``.
     """
     acc = Accumulator(topology, available, wanted, spread=spread, since_1_38=since_1_38)

@@ -1,4 +1,4 @@
-"""CPU sets as whole numbers: bit *n* stands for CPU *n*. Sets of ids appear at the package's edge only."""
+"""CPU sets as integers, in which bit *n* stands for CPU *n*. Only the package's callers use sets of ids."""
 
 from __future__ import annotations
 

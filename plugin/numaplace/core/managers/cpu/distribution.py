@@ -1,20 +1,21 @@
-"""Which CPUs a container gets: distributed over NUMA nodes (KEP-2902, ``distribute-cpus-across-numa``).
+"""Distributes a container's CPUs over NUMA nodes (KEP-2902, ``distribute-cpus-across-numa``).
 
-Reimplements kubelet ``takeByTopologyNUMADistributed``: sets of NUMA nodes are tried by rising width; the
-first width at which the CPUs can be split evenly wins, and of its sets the one that leaves the node's NUMA
-nodes most evenly filled. CPUs go out in groups of ``group``, which is a core's worth with
-``full-pcpus-only``.
+Reimplements kubelet ``takeByTopologyNUMADistributed``. Sets of NUMA nodes are tried from the smallest to the
+largest. The first size at which the CPUs can be split evenly wins, and among the sets of that size, the one
+that leaves all NUMA nodes most evenly filled. CPUs are assigned in groups of ``group``, which is the number
+of CPUs per core under ``full-pcpus-only``.
 
-Two faults of kubelets before 1.38 decide CPUs and are reproduced:
+Kubelets before 1.38 have two bugs that affect the result:
 
-- A set that is kept while the walk goes on may change afterwards. Upstream extends one slice per step of the
-  walk; Go doubles its storage at lengths 1, 2, 4, 8, so that a set of four nodes (or six to eight) shares
-  storage with the sets that follow it under the same first three (or five) nodes, and ends up as the last of
-  these. ``_Kept`` follows that.
-- Where no NUMA node can take what remains, upstream loops for ever; here that is an ``AllocationError``.
+- The best set so far can change while the search goes on. Upstream builds the sets by appending to one slice,
+  whose storage Go doubles at lengths 1, 2, 4 and 8. So a set of four nodes shares its storage with the later
+  sets that have the same first three nodes, and ends up as the last of them. The same holds for sets of six
+  to eight nodes and their first five. ``_Kept`` reproduces that.
+- If no NUMA node can provide the remaining CPUs, upstream loops forever. This code raises
+  ``AllocationError``.
 
-Where upstream sums in the random order of a Go map, the sums here are in the order of the walk: they may
-differ in the last bits, which rounding to thousandths hides.
+Upstream sums floats in the random order of a Go map, and this code in a fixed order. The sums may differ in
+the last bits, which rounding to thousandths hides.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from numaplace.util.errors import AllocationError
 
 @dataclass(frozen=True, slots=True)
 class _Ask:
-    """The request, and the NUMA nodes in the order of the walk with their free CPUs (bits)."""
+    """The request. ``numas`` are the NUMA nodes in search order, and ``free`` has their free CPUs as bits."""
 
     wanted: int
     group: int
@@ -48,25 +49,25 @@ class _Ask:
         return self.free[numa].bit_count() // self.group * self.group
 
     def even_share(self, combo: Sequence[int], *, capped: bool) -> int:
-        """Return what each NUMA node of the set gives, in whole groups."""
+        """Return how many CPUs each NUMA node of the set provides, in whole groups."""
         share = self.wanted // len(combo) // self.group * self.group
         return min((share, *map(self.whole_groups, combo))) if capped else share
 
 
 @dataclass(slots=True)
 class _Kept:
-    """A subset, by positions, that is kept during a walk in order over all subsets of its size."""
+    """The best subset so far, as indices, during an ordered search over all subsets of its size."""
 
     indices: tuple[int, ...] = ()
 
     def follow(self, walked: tuple[int, ...]) -> None:
-        """Change as upstream's kept slice does when the walk comes to ``walked``."""
+        """Overwrite the subset, as happens to upstream's slice, when the search reaches ``walked``."""
         if self.indices and walked[: _own(len(walked))] == self.indices[: _own(len(walked))]:
             self.indices = walked
 
 
 def _own(size: int) -> int:
-    """Return how many first members a subset of that size shares its storage with others by."""
+    """Return the length of the prefix that subsets of this size must have in common to share storage."""
     own = 1
     while own < size:
         own *= 2
@@ -75,7 +76,11 @@ def _own(size: int) -> int:
 
 @dataclass(slots=True)
 class _Best:
-    """The best set so far: what is left unbalanced, whether in one socket, and who gives the remainder."""
+    """The best set of NUMA nodes so far.
+
+    ``balance`` is the standard deviation of the free CPUs that it would leave on the NUMA nodes; lower is
+    better. ``remainder`` are the NUMA nodes that provide the CPUs beyond the even shares.
+    """
 
     balance: float = math.inf
     in_one_socket: bool = False
@@ -94,11 +99,11 @@ def take_by_topology_distributed(
     since_1_38: bool = False,
     hint_width: int = 0,
 ) -> int:
-    """Take ``wanted`` of the ``available`` CPUs (bits), evenly from as few NUMA nodes as can give them so.
+    """Take ``wanted`` of the ``available`` CPUs (bits), split evenly over as few NUMA nodes as possible.
 
-    A number that is not a multiple of ``group``, and one that no set of NUMA nodes can split, is taken
-    packed. From 1.38, at least ``hint_width`` NUMA nodes are used if that is possible.
-    Raises ``AllocationError`` with a reason of ``CpuRefusal``.
+    The CPUs are packed instead if their number is not a multiple of ``group``, or if no set of NUMA nodes can
+    split them. From 1.38, at least ``hint_width`` NUMA nodes are used if that is possible. Raises
+    ``AllocationError`` with a reason of ``CpuRefusal``.
     """
     packed = partial(
         take_by_topology_packed, topology, available, wanted=wanted, spread=spread, since_1_38=since_1_38
@@ -159,7 +164,7 @@ def _best_of_width(topology: CpuTopology, ask: _Ask, size: int) -> _Best:
 
 
 def _weigh(ask: _Ask, combo: Sequence[int]) -> tuple[float, tuple[int, ...]] | None:
-    """Return how unevenly the NUMA nodes would be left, and who gives the remainder; None if impossible."""
+    """Return the set's ``balance`` and ``remainder`` (see ``_Best``), or None if it has too few CPUs."""
     bits = groups = 0
     for numa in combo:
         bits |= ask.free[numa]
@@ -181,7 +186,7 @@ def _weigh(ask: _Ask, combo: Sequence[int]) -> tuple[float, tuple[int, ...]] | N
 def _best_remainder(
     left: dict[int, int], combo: Sequence[int], *, remainder: int, ask: _Ask
 ) -> tuple[float, tuple[int, ...]]:
-    """Return the balance of the best subset to take the remainder from, and that subset as it ends up."""
+    """Return the balance of the best subset to take the remainder from, and that subset (see ``_Kept``)."""
     group = ask.group
     givers = [numa for numa in combo if left[numa] >= group]
     best, found = math.inf, _Kept()
@@ -252,7 +257,7 @@ def _packed_or_nothing(acc: Accumulator, numa: int, *, wanted: int, spread: bool
 
 
 def standard_deviation(counts: Iterable[int]) -> float:
-    """Return the population standard deviation, and its mean, rounded to thousandths (k/k #106599)."""
+    """Return the population standard deviation. It and the mean are rounded to thousandths (k/k #106599)."""
     values = tuple(counts)
     mean = _thousandths(sum(values) / len(values))
     return _thousandths(math.sqrt(sum((value - mean) * (value - mean) for value in values) / len(values)))

@@ -23,9 +23,10 @@ def cpu_hints(
 ) -> Sequence[Hint]:
     """Return a hint for each set of NUMA nodes that holds the ``reusable`` and enough ``available`` CPUs.
 
-    Narrow sets first. Preferred are the sets as narrow as the hardware allows: by all CPUs, reserved and
-    taken ones included. ``exclusive`` of the ``allocatable`` CPUs make the score. All sets are bits; a CPU
-    that is both reusable and available counts twice, as upstream counts.
+    Narrow sets come first. A set is preferred if it is as narrow as the hardware allows, counting all CPUs,
+    even reserved and allocated ones. The score is the share of the set's ``allocatable`` CPUs that are
+    ``exclusive``. All sets of CPUs are bits. As upstream, a CPU that is both reusable and available counts
+    twice.
     """
     narrowest = next(
         (size.nodes for size in topology.mask_sizes() if size.cpus >= wanted), len(topology.numa)

@@ -21,10 +21,14 @@ PREFER_UNCORE_CACHE = "prefer-align-cpus-by-uncorecache"
 class CpuPolicyOptions:
     """How the static policy places exclusive CPUs.
 
-    ``full_pcpus_only``: whole cores or refuse. ``distribute_across_numa``: evenly, where one NUMA node does
-    not do. ``align_by_socket``: aligned to a socket is aligned enough. ``distribute_across_cores``: one CPU
-    per core first. ``strict_reservation``: reserved CPUs are not shared either. ``prefer_uncore_cache``:
-    from as few last-level caches as possible. ``since_1_38`` is no option: it selects that kubelet's rules.
+    - ``full_pcpus_only``: assign whole cores, or reject the pod.
+    - ``distribute_across_numa``: if one NUMA node is not enough, split the CPUs evenly.
+    - ``align_by_socket``: CPUs count as aligned if they are in the right socket.
+    - ``distribute_across_cores``: take one CPU of each core first.
+    - ``strict_reservation``: keep the reserved CPUs out of the shared pool.
+    - ``prefer_uncore_cache``: use as few last-level caches as possible.
+
+    ``since_1_38`` is not an option. It selects the rules of kubelet 1.38 and later.
     """
 
     full_pcpus_only: bool = False
@@ -64,7 +68,7 @@ CONFLICTS: tuple[tuple[str, str], ...] = (
     (PREFER_UNCORE_CACHE, DISTRIBUTE_ACROSS_CORES),
     (PREFER_UNCORE_CACHE, DISTRIBUTE_ACROSS_NUMA),
 )
-"""Options that the kubelet refuses together."""
+"""The pairs of options that are mutually exclusive."""
 
 
 def parse_cpu_options(
@@ -73,9 +77,11 @@ def parse_cpu_options(
     """Parse ``cpuManagerPolicyOptions`` (``NewStaticPolicyOptions``).
 
     ``alpha`` and ``beta`` are the feature gates ``CPUManagerPolicyAlphaOptions`` and
-    ``CPUManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none. Raises
-    ``OptionError`` for the first refused option in the order of the names (unknown, gate off, a value that is
-    no boolean), and for two options that exclude each other. ``minor`` is the kubelet's minor version, or 0.
+    ``CPUManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none. ``minor`` is the
+    kubelet's minor version, or 0.
+
+    Raises ``OptionError`` for the first option, by name, that is unknown, whose gate is off, or whose value
+    is not a boolean. It also does for two options that exclude each other.
     """
     parsed = CpuPolicyOptions(since_1_38=minor >= V1_38)
     for name, text in sorted(options.items()):
@@ -105,9 +111,9 @@ def _refuse_conflicts(options: CpuPolicyOptions) -> None:
 def check_cpu_options(
     options: CpuPolicyOptions, topology: CpuTopology, *, topology_manager_policy: str
 ) -> None:
-    """Refuse options that the machine or the Topology Manager's policy cannot follow.
+    """Raise ``OptionError`` if the options do not suit the machine or the Topology Manager's policy.
 
-    Reimplements ``ValidateStaticPolicyOptions``; raises ``OptionError``.
+    Reimplements ``ValidateStaticPolicyOptions``.
     """
     if not options.align_by_socket:
         return

@@ -17,11 +17,11 @@ from numaplace.util.errors import InputError, OptionError
 
 
 class CpuPolicy(Protocol):
-    """A policy. Pure: a refused ``allocate`` changes no state."""
+    """A CPU manager policy. Its methods return a new state, so a failed ``allocate`` changes nothing."""
 
     @property
     def allocatable(self) -> frozenset[int]:
-        """The CPUs that can be given away exclusively."""
+        """The CPUs that can be assigned exclusively."""
 
     def initial_state(self) -> CpuState: ...
 
@@ -104,13 +104,13 @@ CPU_POLICIES: Mapping[str, Callable[[CpuTopology, CpuPolicyConfig], CpuPolicy]] 
     "none": _none,
     "static": _static,
 }
-"""``cpuManagerPolicy`` -> how the policy is made."""
+"""The constructor for each value of ``cpuManagerPolicy``."""
 
 
 def cpu_policy_for(name: str, topology: CpuTopology, *, config: CpuPolicyConfig) -> CpuPolicy:
     """Return the policy of that name, checked against the machine (``NewManager``).
 
-    Raises ``InputError`` (``OptionError`` for options) with what is allowed.
+    Raises ``InputError``, or ``OptionError`` for an option. The message names the valid values.
     """
     make = CPU_POLICIES.get(name)
     if make is None:

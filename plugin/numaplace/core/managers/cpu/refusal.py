@@ -1,4 +1,4 @@
-"""Why the CPU manager refuses a container its CPUs."""
+"""The reasons for which the CPU manager cannot allocate a container's CPUs."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from numaplace.util.errors import AllocationError
 class CpuRefusal(StrEnum):
     """``AllocationError.reason`` of the CPU manager.
 
-    ``SMT_ALIGNMENT`` is the kubelet's own reason in the pod's status; a pod that is refused for any other
-    one gets ``UnexpectedAdmissionError``, or from 1.38 ``OutOfcpu`` for a lack of CPUs. ``ENDLESS`` is where
-    the kubelet would never answer: its admission loop spins, and so does the node.
+    ``SMT_ALIGNMENT`` appears unchanged in the pod's status. A pod that is rejected for any other reason gets
+    ``UnexpectedAdmissionError``, or from 1.38 ``OutOfcpu`` for a lack of CPUs. ``ENDLESS`` stands for an
+    infinite loop in the real kubelet, which then admits no more pods.
     """
 
     SMT_ALIGNMENT = "SMTAlignmentError"

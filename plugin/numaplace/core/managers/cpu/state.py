@@ -63,18 +63,19 @@ class CpuState:
         return CpuState(self.default_bits & ~bits, assigned, self.reuse_pod, self.reuse_bits)
 
     def with_reuse(self, uid: PodUid, bits: int, *, leave: bool) -> CpuState:
-        """Return the state after a container got the CPUs (``updateCPUsToReuse``).
+        """Return the state with the reusable CPUs updated for a new allocation (``updateCPUsToReuse``).
 
-        ``leave``: it is an init container that ends before the next one starts. Other pods' are dropped.
+        ``leave`` is true for an init container that exits before the next container starts, and so leaves its
+        CPUs for reuse. The reusable CPUs of any other pod are forgotten.
         """
         kept = self.reusable(uid)
         return CpuState(self.default_bits, self.assigned_bits, uid, kept | bits if leave else kept & ~bits)
 
     def without(self, key: ContainerKey) -> CpuState:
-        """Return the state after a container's end (``RemoveContainer``).
+        """Return the state after a container is removed (``RemoveContainer``).
 
-        Its CPUs return to the shared pool, but those that another container of its pod has too. What the
-        pod's init containers left stays reusable.
+        Its CPUs return to the shared pool, except those that another container of its pod also has. The CPUs
+        that the pod's init containers left stay reusable.
         """
         if key not in self.assigned_bits:
             return self

@@ -25,7 +25,7 @@ from numaplace.core.topology_manager.hint import Hint
 from numaplace.util.errors import AllocationError, InputError
 
 CpuHints = Mapping[ResourceName, Sequence[Hint] | None]
-"""Empty: no preference. An empty sequence: a preference that cannot be met."""
+"""An empty mapping means no preference. An empty sequence of hints means that the request cannot be met."""
 
 NO_PREFERENCE: CpuHints = {}
 UNSATISFIABLE: CpuHints = {CPU: ()}
@@ -52,11 +52,11 @@ class StaticCpuPolicy:
         reserved_millicores: int,
         reserved_cpus: frozenset[int] = frozenset(),
     ) -> StaticCpuPolicy:
-        """Return the policy (``NewStaticPolicy``, and what ``NewManager`` demands of the reservation).
+        """Return the policy (``NewStaticPolicy``, with the checks of the reservation in ``NewManager``).
 
-        ``reserved_millicores`` is what the node reserves of ``cpu`` (system and kube), rounded up to CPUs.
-        They are taken as a container's CPUs would be unless ``reserved_cpus`` (``reservedSystemCPUs``) names
-        them; then their number must be the same. Raises ``InputError``.
+        ``reserved_millicores`` is the node's system and kube reservation of ``cpu``, which is rounded up to
+        whole CPUs. If ``reserved_cpus`` (``reservedSystemCPUs``) names the CPUs, their number must match.
+        Otherwise they are chosen like a container's CPUs. Raises ``InputError``.
         """
         count = -(-reserved_millicores // 1000)
         if count < 1:
@@ -106,7 +106,7 @@ class StaticCpuPolicy:
         return CpuState(shared & ~self.reserved_bits if self.options.strict_reservation else shared)
 
     def available_bits(self, state: CpuState) -> int:
-        """Return the CPUs of the shared pool that may be given away (``GetAvailableCPUs``)."""
+        """Return the CPUs of the shared pool that may be assigned exclusively (``GetAvailableCPUs``)."""
         return state.default_bits & ~self.reserved_bits
 
     def container_hints(self, state: CpuState, pod: Pod, container: Container) -> CpuHints:
@@ -140,10 +140,10 @@ class StaticCpuPolicy:
         return self._hints(state, self.available_bits(state), wanted, reusable=reusable)
 
     def allocate(self, state: CpuState, pod: Pod, container: Container, affinity: Hint) -> CpuState:
-        """Return the state in which the container has the exclusive CPUs that it is to have (``Allocate``).
+        """Return the state in which the container has its exclusive CPUs, if it gets any (``Allocate``).
 
         ``affinity`` is the Topology Manager's hint. A container that has CPUs keeps them. Raises
-        ``AllocationError`` with a reason of ``CpuRefusal``; the given state then still holds.
+        ``AllocationError`` with a reason of ``CpuRefusal``; the given state is then still valid.
         """
         wanted = exclusive_cpus(pod, container)
         if wanted == 0:
@@ -158,7 +158,7 @@ class StaticCpuPolicy:
         return state.with_assigned(key, bits).with_reuse(pod.uid, bits, leave=leave)
 
     def check_smt_alignment(self, state: CpuState, wanted: int) -> None:
-        """Refuse what ``full-pcpus-only`` forbids (``enforceSMTAlignment``): raises ``AllocationError``."""
+        """Raise ``AllocationError`` if ``full-pcpus-only`` forbids the request (``enforceSMTAlignment``)."""
         if not self.options.full_pcpus_only:
             return
         per_core = self.topology.cpus_per_core
@@ -167,7 +167,7 @@ class StaticCpuPolicy:
                 f"SMT alignment: {wanted} CPUs are not a multiple of the {per_core} CPUs of a core",
                 reason=CpuRefusal.SMT_ALIGNMENT,
             )
-        # CPUs that the pod's init containers left do not count here, upstream either.
+        # As upstream, this count omits the CPUs that the pod's init containers left for reuse.
         free = (state.default_bits & ~self.reserved_cores_bits).bit_count()
         if wanted > free:
             raise AllocationError(
@@ -177,7 +177,7 @@ class StaticCpuPolicy:
             )
 
     def remove(self, state: CpuState, pod: PodUid, container: str) -> CpuState:
-        """Return the state after the container's end (``RemoveContainer``)."""
+        """Return the state after the container is removed (``RemoveContainer``)."""
         return state.without((pod, container))
 
     def _hints(self, state: CpuState, available: int, wanted: int, *, reusable: int = 0) -> CpuHints:
@@ -218,9 +218,10 @@ class StaticCpuPolicy:
 
 
 def exclusive_cpus(pod: Pod, container: Container) -> int:
-    """Return how many exclusive CPUs the container is to have; 0: it runs in the shared pool.
+    """Return how many exclusive CPUs the container gets, or 0 if it runs in the shared pool.
 
-    Reimplements ``guaranteedCPUs``: whole CPUs of a Guaranteed container; 0 with pod-level resources.
+    Reimplements ``guaranteedCPUs``. Only a whole number of CPUs in a Guaranteed pod without pod-level
+    resources is exclusive.
     """
     if pod.pod_level or pod.qos is not QosClass.GUARANTEED:
         return 0

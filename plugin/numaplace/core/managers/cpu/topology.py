@@ -14,7 +14,7 @@ from numaplace.core.managers.cpu.bits import bits_of, cpus_of
 from numaplace.core.model.mask import mask_of, masks_by_width, nodes_of
 from numaplace.util.errors import InputError
 
-# Beyond this many NUMA nodes with CPUs their masks are counted at each use instead of being kept.
+# With more NUMA nodes that have CPUs, the masks are generated at each use instead of being stored.
 _KEPT_MASK_NODES = 12
 
 
@@ -33,15 +33,18 @@ class CpuDetail:
 
 
 Level = Mapping[int, int]
-"""Id of a NUMA node, socket, cache or core -> the bits of its CPUs."""
+"""Maps the id of each NUMA node, socket, cache or core to the bits of its CPUs."""
 
 Nested = Mapping[int, tuple[tuple[int, int], ...]]
-"""Id of an outer element -> the inner elements with CPUs in it, ascending: (id, bits in common)."""
+"""Maps the id of an outer unit, such as a socket, to the inner units that have CPUs in it.
+
+Each inner unit is a pair of its id and the bits of the common CPUs. The pairs are sorted by id.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class MaskSize:
-    """A set of NUMA nodes with CPUs: their number, all their CPUs as bits, and how many CPUs and sockets."""
+    """A set of NUMA nodes. ``bits`` are its CPUs; ``nodes``, ``cpus`` and ``sockets`` are counts."""
 
     mask: int
     nodes: int
@@ -54,8 +57,8 @@ class MaskSize:
 class CpuTopology:
     """The CPUs of a node; make it with ``CpuTopology.of``.
 
-    The numbers are the machine's own: the kubelet takes those of sockets, cores and CPUs from cAdvisor, not
-    by counting ``details``, and derives average sizes from them.
+    The ``num_`` fields can differ from a count of ``details``. The kubelet takes the numbers of sockets,
+    cores and CPUs from cAdvisor, and derives average sizes from them.
     """
 
     details: Mapping[int, CpuDetail]
@@ -88,9 +91,9 @@ class CpuTopology:
         num_sockets: int | None = None,
         num_numa: int | None = None,
     ) -> CpuTopology:
-        """Return the topology of the CPUs ``id -> detail``; a number that is not given is counted.
+        """Return the topology for ``details``, by CPU id. Numbers that are not given are counted from it.
 
-        Raises ``InputError`` for a node without CPUs, and for numbers from which no average size follows.
+        Raises ``InputError`` for a node without CPUs, without cores, or with more cores than CPUs.
         """
         if not details:
             raise InputError("a CPU topology needs at least one CPU")
@@ -171,9 +174,9 @@ class CpuTopology:
         return whole
 
     def mask_sizes(self) -> Iterable[MaskSize]:
-        """Return every set of NUMA nodes with CPUs, narrow first, as the kubelet walks them.
+        """Return every set of NUMA nodes with CPUs, narrow first, in the kubelet's order.
 
-        Their number doubles with each node; the kubelet's Topology Manager takes 8 by default.
+        Their number doubles with each node. By default, the Topology Manager allows at most 8 NUMA nodes.
         """
         return self.numa_masks or _mask_sizes(self.numa, self.sockets_in_numa)
 
@@ -197,7 +200,7 @@ def _nested(outer: Level, inner: Level) -> dict[int, tuple[tuple[int, int], ...]
 
 
 def _mask_sizes(numa: Level, sockets_in_numa: Nested) -> Iterable[MaskSize]:
-    mask_of(numa)  # refuses node ids that no affinity mask can hold
+    mask_of(numa)  # raises for node ids that no affinity mask can hold
     for mask in masks_by_width(numa):
         nodes = nodes_of(mask)
         bits = 0

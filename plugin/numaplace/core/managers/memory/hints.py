@@ -1,11 +1,11 @@
 """Topology hints of the memory manager.
 
-A hint is the same mask for every memory type that a container asks for: the nodes together hold enough of
-each. It is preferred if no narrower mask could hold the request on the unused machine.
+All memory types that a container requests get hints for the same masks: those whose nodes together have
+enough of each type. A hint is preferred if no narrower mask could hold the request on the unused machine.
 
 Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``calculateHints``, ``isHintPreferred``,
-``regenerateHints``, ``findBestHint``. Scores follow KEP-6007: reserved bytes of
-allocatable ones, by type.
+``regenerateHints``, ``findBestHint``. Scores follow KEP-6007: for each type, the share of the allocatable
+bytes that containers have reserved.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ _WRAP = 2**64
 
 @dataclass(frozen=True, slots=True)
 class Capacity:
-    """Sums over every mask, fixed while the machine runs.
+    """The allocatable memory of every set of NUMA nodes. It does not change while the machine runs.
 
-    ``masks`` are all NUMA masks, narrow first. ``subsets`` are the same ones and 0 in the order of
+    ``masks`` are all NUMA masks, narrow first. ``subsets`` are the same masks and 0, in the order of
     ``_subset_sums``. ``sums`` holds the allocatable bytes of every mask, by type.
     """
 
@@ -41,7 +41,7 @@ class Capacity:
     sums: Mapping[ResourceName, Mapping[int, int]]
 
     def holding(self, requests: Sizes) -> Sequence[int]:
-        """Return the masks that could hold the request on the unused machine, of every type."""
+        """Return the masks that could hold all requested types on the unused machine."""
         holding: Sequence[int] = self.masks
         for type_, size in requests.items():
             sums = self.sums.get(type_)
@@ -108,7 +108,10 @@ def calculate_hints(
 
 
 def open_masks(machine: MachineMemory, masks: Sequence[int]) -> list[int]:
-    """Return the masks that groups allow: unused nodes, one whole group, or one node that is in no group."""
+    """Return the masks that do not conflict with the groups of earlier allocations (see ``machine``).
+
+    Such a mask consists of unused nodes, is exactly one group, or is one node that is in no group.
+    """
     groups = {1 << id_: mask_of(node.cells) for id_, node in machine.nodes.items() if len(node.cells) > 1}
     in_use = [1 << id_ for id_, node in machine.nodes.items() if node.assignments > 0]
     used = sum(in_use)
@@ -121,9 +124,10 @@ def open_masks(machine: MachineMemory, masks: Sequence[int]) -> list[int]:
 
 
 def regenerate_hints(machine: MachineMemory, blocks: Sequence[MemoryBlock], requests: Sizes) -> Hints:
-    """Return the one hint per type that says where the container's memory already is.
+    """Return one hint per type for the NUMA nodes on which the container already has its memory.
 
-    Empty if the blocks do not match the request, for example after their reuse.
+    The result is empty if the blocks do not match the request, for example because a later container has
+    reused them.
     """
     if len(blocks) != len(requests) or any(requests.get(one.type) != one.size_bytes for one in blocks):
         return {}
@@ -140,7 +144,7 @@ def _score(machine: MachineMemory, mask: int, type_: ResourceName) -> int:
 
 
 def best_hint(hints: Sequence[Hint]) -> Hint | None:
-    """Return the preferred hint with the narrowest mask, else the narrowest; None of none."""
+    """Return the narrowest preferred hint, or else the narrowest hint; ``None`` if there are no hints."""
     best: Hint | None = None
     for hint in hints:
         if best is None or _is_better(hint, best):

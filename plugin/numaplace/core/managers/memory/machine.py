@@ -1,8 +1,8 @@
 """The memory of every NUMA node: capacity, reservations, and which nodes form a group.
 
-A multi-node allocation ties its nodes into a group ("cells"): until the last allocation of a node ends, the
-node serves only allocations on exactly that group. A node with a one-node allocation serves only one-node
-allocations.
+An allocation that spans several nodes ties them into a *group* (upstream: "cells"). Until a node's last
+allocation is released, the node serves only allocations on exactly that group. Likewise, a node with a
+single-node allocation serves only single-node allocations.
 
 Reimplements kubelet v1.37.2 ``memorymanager/state`` (``MemoryTable``, ``NUMANodeState``, ``NUMANodeMap``) and
 ``memorymanager/policy_static.go``: ``getDefaultMachineState``, ``updateMachineState``, ``releaseMemory``,
@@ -21,7 +21,7 @@ from numaplace.core.model.podresources import MemoryBlock
 Sizes = Mapping[ResourceName, int]
 """Bytes by memory type."""
 
-# The kubelet counts in uint64 without checking: a node with more reserved than it has wraps around.
+# The kubelet counts in uint64 without checks, so its numbers wrap around if more is reserved than a node has.
 _WRAP = 2**64
 
 
@@ -36,7 +36,10 @@ class MemoryTable:
     free: int = 0
 
     def taking(self, size_bytes: int) -> MemoryTable:
-        """Return the table with ``size_bytes`` (negative: given back) moved from free to reserved."""
+        """Return the table with ``size_bytes`` moved from free to reserved.
+
+        A negative size moves them back.
+        """
         return MemoryTable(
             self.total,
             self.system_reserved,
@@ -93,10 +96,11 @@ class MachineMemory:
     def assign(
         self, nodes: tuple[int, ...], type_: ResourceName, *, size_bytes: int, blocks: int = 1
     ) -> MachineMemory:
-        """Take bytes from the nodes in their order and tie the nodes into a group.
+        """Take bytes from the nodes in their order, and tie the nodes into a group.
 
-        Every node counts the assignment, also where nothing is left to take. What the nodes lack is not
-        taken: reused memory of init containers stands in for it. ``size_bytes`` is the sum of ``blocks``.
+        Every node counts the assignment, even if it provides no bytes. If the nodes have too few free bytes,
+        the shortfall is ignored, because memory reused from init containers covers it. One call may stand for
+        several ``blocks``; ``size_bytes`` is then their sum.
         """
         changed = dict(self.nodes)
         for id_ in nodes:
@@ -128,7 +132,7 @@ class MachineMemory:
         return MachineMemory(changed)
 
     def allocatable_blocks(self) -> tuple[MemoryBlock, ...]:
-        """Return one block per node and type that has allocatable bytes (the kubelet: in random order)."""
+        """Return one block per node and type that has allocatable bytes. The kubelet's order is random."""
         return tuple(
             MemoryBlock(type=type_, size_bytes=node.tables[type_].allocatable, nodes=(id_,))
             for id_, node in sorted(self.nodes.items())

@@ -12,7 +12,7 @@ from numaplace.core.model.names import ResourceName, is_memory
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 
 Requests = dict[ResourceName, int]
-"""Bytes by memory type, ordered by name. The kubelet walks a map here, so its blocks come in random order."""
+"""Bytes by memory type, sorted by name. The kubelet uses a map, so its blocks come in random order."""
 
 
 def is_placed(pod: Pod) -> bool:
@@ -21,14 +21,15 @@ def is_placed(pod: Pod) -> bool:
 
 
 def container_requests(container: Container) -> Requests:
-    """Return the container's bytes of memory and hugepages; a request of 0 counts as one."""
+    """Return the container's bytes of memory and hugepages. A type with a request of 0 is included."""
     return {type_: container.requests[type_] for type_ in sorted(container.requests) if is_memory(type_)}
 
 
 def pod_requests(pod: Pod, *, since_1_38: bool = False) -> Requests:
-    """Return the most bytes that the pod needs at a time: what stays, or an init container and sidecars.
+    """Return the most bytes that the pod needs at a time, by type.
 
-    Before 1.38, a type that only init containers and sidecars request is left out.
+    That is the sum over app containers and sidecars, or, if it is larger, the request of an init container
+    plus those of the sidecars before it. Before 1.38, a type that no app container requests is left out.
     """
     sidecars: Counter[ResourceName] = Counter()
     peak: Counter[ResourceName] = Counter()

@@ -36,10 +36,10 @@ _PERCENT = re.compile(r"([0-9]+(?:\.[0-9]+)?)%")
 
 
 def parse_threshold(text: str) -> int | float:
-    """Return an eviction threshold: bytes, or a part of the node's memory; ``ValueError`` for others.
+    """Parse an eviction threshold into bytes (``int``), or a fraction of the node's memory (``float``).
 
-    A part is in the kubelet's precision (``parsePercentage``). Everything counts as nothing, as there
-    (``parseThresholdStatement``).
+    A fraction has the kubelet's 32-bit precision (``parsePercentage``). As in the kubelet, 100% disables the
+    threshold, and gives 0 (``parseThresholdStatement``). Raises ``ValueError`` for an invalid text.
     """
     match = _PERCENT.fullmatch(text)
     if match is None:
@@ -67,7 +67,7 @@ def _float32(value: float) -> float:
 def node_allocatable_reservation(
     *, system_reserved: Sizes, kube_reserved: Sizes, hard_eviction_bytes: int
 ) -> Sizes:
-    """Return what is kept back from pods by memory type, without types of 0 bytes."""
+    """Return the bytes that are not allocatable to pods, by memory type. Types with 0 bytes are omitted."""
     total: Counter[ResourceName] = Counter()
     for sizes in (system_reserved, kube_reserved, {MEMORY: hard_eviction_bytes}):
         total.update({type_: size for type_, size in sizes.items() if is_memory(type_)})

@@ -1,8 +1,8 @@
 """Memory that init containers leave to the containers after them.
 
-Only the pod that was admitted last has reusable memory, by the exact NUMA mask that it was given on. So that
-the blocks of a pod add up to what the machine has reserved for it, a container that reuses memory shrinks
-the blocks of the init containers before it, down to 0 bytes.
+Only the pod that was admitted last has reusable memory, and it can be reused only with exactly the same NUMA
+mask. A container that reuses memory shrinks the blocks of the init containers before it, possibly to 0 bytes.
+That way, a pod's blocks add up to the memory that the machine has reserved for it.
 
 Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``updatePodReusableMemory``,
 ``getPodReusableMemory``, ``updateInitContainersMemoryBlocks``, ``isRegularInitContainer``.
@@ -38,9 +38,9 @@ class Reusable:
         return self.sizes if pod == self.pod else {}
 
     def after(self, pod: Pod, container: Container, blocks: Sequence[MemoryBlock]) -> Reusable:
-        """Return what is reusable once ``container`` has ``blocks``; another pod's memory is dropped.
+        """Return the reusable memory once ``container`` has ``blocks``. That of any other pod is forgotten.
 
-        An init container raises it to its own size, a sidecar or app container uses it up.
+        An init container raises the reusable amount to its own size. A sidecar or app container uses it up.
         """
         sizes = dict(self.sizes_of(pod.uid))
         gives = is_regular_init(pod, container)
@@ -84,7 +84,10 @@ def shrink_init_blocks(
 def _shrink(
     blocks: tuple[MemoryBlock, ...], reusing: MemoryBlock, *, left: int
 ) -> tuple[tuple[MemoryBlock, ...], int]:
-    """Take up to ``left`` bytes from the blocks of the same type and mask; return them and the rest of it."""
+    """Take up to ``left`` bytes from the blocks with the type and mask of ``reusing``.
+
+    Return the shrunk blocks, and the number of bytes that are still to be taken.
+    """
     mask = mask_of(reusing.nodes)
     shrunk = []
     for block in blocks:

@@ -1,13 +1,13 @@
 """The memory manager's policy ``Static``: hints, allocation and release for Guaranteed pods.
 
-States are values: to test an allocation, allocate and drop the result.
+States are immutable, so to test an allocation, allocate and discard the result.
 
 Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``Allocate``, ``RemoveContainer``,
 ``GetTopologyHints``, ``GetPodTopologyHints``, ``getDefaultHint``, ``extendTopologyManagerHint``. The gate
 PodLevelResourceManagers is assumed to be off (its default): pods with pod-level resources are skipped.
 
-Where the kubelet walks a map at random and the result shows it (a container's blocks, allocatable blocks),
-the order here is by name of the type.
+The kubelet lists a container's blocks and the allocatable blocks in Go's random map order. Here they are
+sorted by the name of the type.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from numaplace.core.topology_manager.options import V1_38
 from numaplace.util.errors import AllocationError, InputError
 
 MAX_NUMA_NODES = 16
-"""The kubelet walks every set of NUMA nodes; with more nodes than this no admission would end."""
+"""The kubelet tries every set of NUMA nodes. With more nodes, an admission would take far too long."""
 
 
 class MemoryRefusal(StrEnum):
@@ -51,7 +51,7 @@ class MemoryRefusal(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class MemoryState:
-    """The memory manager's state. ``reusable`` is of one pod at most and lost at a restart."""
+    """The memory manager's state. ``reusable`` belongs to at most one pod, and is lost at a restart."""
 
     machine: MachineMemory
     assigned: Assigned = field(default_factory=dict)
@@ -92,10 +92,11 @@ class StaticMemoryPolicy:
         return self._hints(state, pod, requests)
 
     def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState:
-        """Return the state in which the container has its memory; a second call changes no memory.
+        """Return the state in which the container has its memory. A second call allocates nothing more.
 
-        ``affinity`` is the Topology Manager's hint; the manager chooses a mask itself if it names none and
-        widens it if its nodes hold too little. Raises ``AllocationError`` with a ``MemoryRefusal``.
+        ``affinity`` is the Topology Manager's hint. If it has no mask, the manager chooses one. If its nodes
+        have too little free memory, the manager widens it. Raises ``AllocationError`` with a
+        ``MemoryRefusal``.
         """
         requests = container_requests(container)
         if not requests or not is_placed(pod):
@@ -134,7 +135,10 @@ class StaticMemoryPolicy:
         return replace(state, machine=machine, assigned=rest)
 
     def blocks(self, state: MemoryState, uid: PodUid, container: str) -> tuple[MemoryBlock, ...]:
-        """Return the container's memory (``GetMemory``); later containers reused blocks of 0 bytes."""
+        """Return the container's memory (``GetMemory``).
+
+        A block that later containers reused may be empty.
+        """
         return state.assigned.get((uid, container), ())
 
     def allocatable(self) -> tuple[MemoryBlock, ...]:
@@ -198,7 +202,7 @@ class StaticMemoryPolicy:
 
 
 class PartialMemoryPolicy(StaticMemoryPolicy):
-    """``Static`` on a part of the machine's NUMA nodes. An affinity may name others, which are ignored."""
+    """The policy ``Static`` on some of the machine's NUMA nodes. It ignores the others in an affinity."""
 
     def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState:
         mask = (affinity.mask or 0) & mask_of(self.machine.nodes)
@@ -206,7 +210,7 @@ class PartialMemoryPolicy(StaticMemoryPolicy):
 
 
 def _taken(state: MemoryState, pod: Pod, *, mask: int, blocks: Iterable[MemoryBlock]) -> MachineMemory:
-    """Return the machine with what the blocks need beyond the pod's reusable memory taken."""
+    """Return the machine after allocating the blocks, less the memory that the pod can reuse."""
     reusable = state.reusable.sizes_of(pod.uid)
     machine = state.machine
     for block in blocks:
