@@ -1,7 +1,8 @@
-"""Where the kubelet will take a container's exclusive CPUs from, when no Topology Manager tells it where.
+"""Predicts the NUMA nodes of a container's exclusive CPUs under the Topology Manager policy ``none``.
 
-Under policy ``none`` the static CPU manager chooses by itself, after the devices, and its choice can be
-predicted from what is free. GetPreferredAllocation comes before: devices can go where the CPUs will be.
+Under that policy, the static CPU manager chooses the CPUs by itself, after the devices have been allocated.
+Its choice follows from the free CPUs. So during GetPreferredAllocation, numaplace can already choose devices
+near the CPUs that the container will get.
 """
 
 from __future__ import annotations
@@ -16,8 +17,12 @@ from numaplace.core.topology_manager.hint import ANY_NODE
 from numaplace.util.errors import AllocationError
 
 MOST_DISTRIBUTED_NODES = 8
-"""With ``distribute-cpus-across-numa`` the CPU manager tries sets of NUMA nodes, and sets of remainders of
-each: on 8 nodes some milliseconds of work, on 16 hundreds, on 36 it never ends."""
+"""The most NUMA nodes for which CPUs are predicted under ``distribute-cpus-across-numa``.
+
+With that option, the CPU manager tries all sets of NUMA nodes, and for each set all subsets that could
+provide the remainder. That takes a few milliseconds on 8 nodes, hundreds on 16, and practically forever on
+36.
+"""
 
 
 def cpus_ahead(
@@ -25,8 +30,9 @@ def cpus_ahead(
 ) -> int:
     """Return the mask of the NUMA nodes of the CPUs that the named container will get; 0 if none or unknown.
 
-    Only right under Topology Manager policy ``none``. CPUs that a finished init container leaves to its pod
-    are not in a state that is rebuilt from PodResources (``state.cpu_state_of``), so not counted on.
+    The result is only valid under Topology Manager policy ``none``. It ignores CPUs that a finished init
+    container left for reuse, because a state that is rebuilt from PodResources (``state.cpu_state_of``) does
+    not have them.
     """
     found = next((one for one in pod.in_order if one.name == container), None)
     if found is None or _takes_long(policy):

@@ -1,10 +1,18 @@
-"""The outcome of each request in one state under any withheld set: the fast way to ``predict``'s answers.
+"""Quickly predicts the kubelet's result for many requests and withheld sets, in one state of the node.
 
-CPUs and memory do not depend on what is withheld, so their part is worked out once per request. A merged hint
-that all resources prefer is found from the preferred masks alone. The plain prediction is
-needed only where there is none and the policy admits all the same (``best-effort``), where no nodes have the
-memory of a whole pod (its containers are then placed one by one), and with ``align-by-socket``, whose
-preferred masks differ in width. It is charged to the budget by its cost.
+A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
+Steering tries many such sets. The results equal those of the *plain prediction*, ``predict``, which runs the
+ported managers and is much slower.
+
+Two shortcuts give the speed. The hints for CPUs and memory do not depend on the withheld set, so they are
+computed once per request. And if some mask is preferred by all resources, the best hint follows from the
+preferred masks alone. The plain prediction is still needed in three cases:
+
+- No mask is preferred by all resources, and the policy ``best-effort`` admits the pod anyway.
+- No set of NUMA nodes has the memory of the whole pod, so its containers are placed one by one.
+- The CPU manager has the option ``align-by-socket``, whose preferred masks differ in width.
+
+Each prediction is charged to a ``Budget``, and a plain one costs more.
 """
 
 from __future__ import annotations
@@ -30,12 +38,14 @@ from numaplace.util.errors import AllocationError
 
 PLAIN_COST = 120
 PLAIN_MASK_PAIRS_PER_PREDICTION = 40
-"""What a plain prediction costs in fast ones of 20 µs (measured): its managers, and the merge, which
-grows with the square of the number of masks, for each resource. On 8 NUMA nodes that is beyond the default
-budget."""
+"""The cost of a plain prediction, in units of one fast prediction (measured at 20 µs).
+
+``PLAIN_COST`` is for running the managers. The merge adds, for each resource, a cost that grows with the
+square of the number of masks. On 8 NUMA nodes, that exceeds the default budget.
+"""
 
 ALLOCATION_COST = 15
-"""What it costs to take a container's CPUs as the CPU manager does."""
+"""The cost of allocating one container's CPUs with the ported CPU manager, in the same units."""
 
 
 class OutOfBudgetError(Exception):
@@ -43,7 +53,7 @@ class OutOfBudgetError(Exception):
 
 
 class Budget:
-    """Counts predictions down from ``limit``."""
+    """Limits the work of one decision. ``limit`` and ``spent`` are in units of one fast prediction."""
 
     def __init__(self, limit: int) -> None:
         self.limit = limit
@@ -64,7 +74,12 @@ _SINGLE_NODES = frozenset(1 << node for node in range(MAX_NODE + 1))
 
 
 class Forecast:
-    """The predictions for one state; ``options`` are the kubelet's own, ``strategic`` those of the KEP's."""
+    """The cached predictions for one state of the node.
+
+    A ``unit`` is the request that one Topology Manager decision covers: a container or a pod
+    (``Request.units``). The *stock* kubelet is the real one, with ``node.options``. ``strategic`` are the
+    options of an imagined kubelet that implements KEP-6007 with the configured strategy.
+    """
 
     def __init__(
         self, node: KubeletModel, state: ManagersState, *, strategic: PolicyOptions, budget: Budget
@@ -88,7 +103,7 @@ class Forecast:
 
     @cached_property
     def preferred(self) -> PreferredMasks:
-        """Made on first use: most decisions end before they reach the less likely states."""
+        """The preferred masks. They are built on first use, because many states are never examined."""
         return PreferredMasks(self._node, self.state)
 
     def outcome(self, unit: Request, withheld: Withheld = NOTHING_WITHHELD) -> Prediction:
@@ -103,9 +118,10 @@ class Forecast:
         return found
 
     def worse(self, unit: Request, withheld: Withheld) -> Harm | None:
-        """Return how a set harms the request, on a kubelet before 1.36 as well; ``None`` if it does not.
+        """Return how withholding harms the request, or ``None`` if it does not.
 
-        Those make other device hints: the preferred ones are the same, others may differ.
+        This also checks kubelets before 1.36. Their preferred device hints are the same, but the others may
+        differ, which matters under ``best-effort``.
         """
         found = harm(self.outcome(unit, withheld), instead_of=self.outcome(unit))
         if found is not None or self._node.policy != PolicyName.BEST_EFFORT:
@@ -119,7 +135,7 @@ class Forecast:
         return harm(predict(node, self.state, unit, withheld=withheld), instead_of=before)
 
     def wanted(self, unit: Request) -> Prediction:
-        """Return what a kubelet that knows the strategy does with the request (KEP-6007)."""
+        """Return the result that the strategy wants: that of a kubelet that implements KEP-6007."""
         found = self._wanted.get(unit)
         if found is None:
             self._budget.spend(1)
@@ -135,9 +151,10 @@ class Forecast:
         return known[mask] if mask in known else self._scores(unit, (mask,))[0]
 
     def check_budget(self, units: Iterable[Request]) -> None:
-        """Raise ``OutOfBudgetError`` at once where what the requests need at least goes beyond the budget.
+        """Raise ``OutOfBudgetError`` early if even the minimum work for these requests exceeds the budget.
 
-        That is a plain prediction without and one with the strategy, for each that needs them.
+        The minimum is two plain predictions, with and without the strategy, for each request that has no
+        shortcut.
         """
         plain = [unit for unit in units if self._is_plain(unit, NOTHING_WITHHELD)]
         self._budget.demand(2 * sum(map(self._plain_cost, plain)))
@@ -213,7 +230,7 @@ class Forecast:
         devices = self.state.devices
         if any(self.preferred.free_devices(one) < size for one, size in unit.devices if one in devices):
             return True
-        # Each container of a pod may still find memory by itself: hints do not show that.
+        # A pod with several containers may still fit, because each container gets its memory separately.
         if len(unit.containers) == 1 and not self.preferred.holds_memory(unit.memory):
             return True
         if self._static is None or not unit.cpus:
@@ -226,7 +243,7 @@ class Forecast:
         pod, state = unit.pod(), self.state.cpu
         try:
             if len(pod.containers) == 1 and not policy.options.distribute_across_numa:
-                # Enough are free: packed, they are found.
+                # Enough CPUs are free, and packing always finds them, so only the SMT check can fail.
                 policy.check_smt_alignment(state, unit.cpus)
                 return False
             self._budget.spend(ALLOCATION_COST * len(pod.containers))
@@ -282,7 +299,7 @@ class Forecast:
 
     def _plain(self, unit: Request, withheld: Withheld, options: PolicyOptions) -> Prediction:
         if self._node.policy == PolicyName.BEST_EFFORT:
-            # A set that leads here takes two more (``worse``): what cannot be finished is not started.
+            # ``worse`` will need two more plain predictions for this set. Do not start unless all three fit.
             self._budget.demand(3 * self._plain_cost(unit))
         self._budget.spend(self._plain_cost(unit))
         return predict(self._node, self.state, unit, withheld=withheld, options=options)

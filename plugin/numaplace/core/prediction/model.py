@@ -1,4 +1,4 @@
-"""The node as the kubelet is configured on it: all that does not change between two admissions."""
+"""The kubelet's configuration and the node's hardware: everything that admissions do not change."""
 
 from __future__ import annotations
 
@@ -23,14 +23,16 @@ from numaplace.util.errors import InputError
 
 @dataclass(frozen=True, slots=True)
 class KubeletModel:
-    """What is known about the kubelet. ``None`` for ``policy``, ``cpu`` or ``memory``: not known.
+    """What is known about the kubelet. ``policy``, ``cpu`` and ``memory`` are ``None`` if they are unknown.
 
-    ``problem`` is a clause that says why one of them is not. ``options`` are the Topology Manager's own.
-    ``steerable`` are the resources whose published topology steering may change; hints of the others count
-    all the same. ``hints_over_all_nodes``: as before 1.36, device hints name nodes without devices, too,
-    which matters under ``best-effort`` only; which kubelet it is is not known (``Forecast.worse``).
-    ``minor`` is the kubelet's minor version, 0 if it is not known. The devices of ``shared`` resources
-    are shares of cards.
+    - ``problem`` is a clause that says why one of those is unknown.
+    - ``options`` are the Topology Manager's policy options.
+    - ``steerable`` are the resources whose published topology steering may change. The hints of the other
+      resources count in predictions too.
+    - ``hints_over_all_nodes`` makes device hints include NUMA nodes without devices, as before 1.36. That
+      matters only under ``best-effort``, where ``Forecast.worse`` checks both behaviors.
+    - ``minor`` is the kubelet's minor version, or 0 if it is not known.
+    - ``shared`` are the resources whose devices are shares of cards.
     """
 
     topology: NumaTopology
@@ -51,7 +53,7 @@ class KubeletModel:
 
 
 def model_of(view: NodeView, options: PolicyOptions | None = None) -> KubeletModel:
-    """Return the managers that a view shows: the kubelet's, or numaplace's own under NRI."""
+    """Return the model for a view of the node. Under NRI, it describes numaplace's own managers."""
     allocatable, policy = view.allocatable, view.policy
     cpu: CpuPolicy | None = view.cpu_policy if allocatable.cpus else NoneCpuPolicy()
     if isinstance(cpu, StaticCpuPolicy) and view.nri:
@@ -72,9 +74,10 @@ def model_of(view: NodeView, options: PolicyOptions | None = None) -> KubeletMod
 def cpu_policy_from(
     allocatable: Allocatable, topology: CpuTopology, *, options: CpuPolicyOptions, static: bool
 ) -> CpuPolicy | None:
-    """Return the CPU manager's policy with the reservation that ``allocatable`` shows; None if it shows none.
+    """Return the CPU manager's policy, with the reserved CPUs derived from ``allocatable``.
 
-    ``allocatable.cpus`` are all CPUs but the reserved ones under the static policy, and none under ``none``.
+    Under the static policy, ``allocatable.cpus`` are all CPUs except the reserved ones. Under ``none``, they
+    are empty. The result is ``None`` if they contradict ``static``, or give no valid reservation.
     """
     if static != bool(allocatable.cpus):
         return None
@@ -90,9 +93,10 @@ def cpu_policy_from(
 def memory_policy_from(
     allocatable: Allocatable, topology: NumaTopology, *, static: bool, minor: int = 0
 ) -> MemoryPolicy | None:
-    """Return the memory manager's policy on the memory that ``allocatable`` shows; None if it shows none.
+    """Return the memory manager's policy, with each NUMA node's memory taken from ``allocatable``.
 
-    The kubelet reports one block per NUMA node and type under ``Static``, and none under ``None``.
+    The kubelet reports one block per NUMA node and type under ``Static``, and no blocks under ``None``. The
+    result is ``None`` if the blocks contradict ``static``, or if one is not on exactly one known NUMA node.
     """
     if static != bool(allocatable.memory):
         return None
@@ -103,7 +107,8 @@ def memory_policy_from(
         size = block.size_bytes
         tables[block.nodes[0]][block.type] = MemoryTable(total=size, allocatable=size, free=size)
     if static and len(tables) > MAX_NUMA_NODES:
-        # No kubelet handles so many. With nri.memory, most have no memory to assign.
+        # No kubelet handles that many NUMA nodes, so this is nri.memory. Keep only the few nodes that have
+        # memory to assign.
         part = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items() if found})
         return PartialMemoryPolicy(part, capacity_of(part))
     machine = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items()})

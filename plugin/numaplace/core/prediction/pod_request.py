@@ -1,4 +1,4 @@
-"""A pod's spec as a request."""
+"""Converts a pod's spec into a ``Request``."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ def request_of(pod: Pod, scope: Scope) -> Request:
 
 
 def managed_part(request: Request, node: KubeletModel) -> Request:
-    """Return the request without CPUs and memory that no manager of the node takes from NUMA nodes.
+    """Return the request without its CPUs and memory, unless a static manager of the node pins them.
 
-    A pod's spec and what List shows of the pod give the same request then.
+    After that, a pod's spec gives the same request as its entry in the PodResources List.
     """
     cpus = isinstance(node.cpu, StaticCpuPolicy)
     memory = isinstance(node.memory, StaticMemoryPolicy)

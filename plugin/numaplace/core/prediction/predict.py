@@ -1,7 +1,7 @@
-"""The plain prediction: a kubelet of ported managers in the present state admits the request.
+"""The plain prediction: loads the ported managers with the node's state, and lets them admit a request.
 
-It is right for every request and as slow as a kubelet; ``Forecast`` is the fast way to the same answers, and
-falls back to this one.
+It is correct for every request, but as slow as a kubelet. ``Forecast`` gets the same results faster, and
+falls back to this module.
 """
 
 from __future__ import annotations
@@ -27,12 +27,15 @@ from numaplace.core.prediction.state import DeviceGroup, DeviceGroups, ManagersS
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 
 Withheld = Mapping[ResourceName, int]
-"""The mask of the NUMA nodes whose free devices are published without topology, by resource."""
+"""A *withheld set*: for each resource, the mask of the NUMA nodes whose free devices show no topology.
+
+Steering publishes those devices without topology, so that the kubelet prefers the other NUMA nodes.
+"""
 
 NOTHING_WITHHELD: Withheld = {}
 
 HOLDER = PodUid("numaplace.holder")
-"""Stands for all pods that have devices."""
+"""A placeholder pod that holds all devices that are already allocated."""
 _STRANGER = PodUid("numaplace.stranger")
 
 
@@ -123,10 +126,10 @@ def predict(
     withheld: Withheld = NOTHING_WITHHELD,
     options: PolicyOptions | None = None,
 ) -> Prediction:
-    """Return what the kubelet does with a request, which is one unit of admission (``Request.units``).
+    """Return what the kubelet does with a request, which must be a single one of ``Request.units``.
 
-    ``options`` replace the kubelet's own: with a strategy it is the kubelet of KEP-6007. The node has to be
-    known: its policies are not ``None``.
+    ``options`` replace the kubelet's own; with a strategy, they model a kubelet that implements KEP-6007. The
+    node's policies must be known, that is, not ``None``.
     """
     pod = request.pod()
     managers = LoadedKubelet(node, state, withheld=withheld, merge=_merge_of(node, options or node.options))

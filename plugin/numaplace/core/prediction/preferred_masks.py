@@ -1,11 +1,13 @@
-"""What each resource offers, reduced to preferred NUMA masks: a hint list without the hints that cannot win.
+"""Computes only the preferred NUMA masks of each resource, which is much faster than all of its hints.
 
 A merged hint is preferred only if all its hints are preferred and name the same nodes
-(``merge.merge_permutation``), and no other one beats it. So wherever the resources' preferred masks have one
-in common, the others can be ignored: for a request that fits one NUMA node, at most one mask per node.
+(``merge.merge_permutation``), and a preferred hint beats all others. So if the resources have a preferred
+mask in common, their other hints can be ignored. For a request that fits one NUMA node, that leaves at most
+one mask per node.
 
-The offers are those of ``device_hints``, ``cpu_hints`` and ``calculate_hints`` for a pod that holds nothing
-yet; the tests compare them with a kubelet of these managers.
+A resource's preferred masks for a request are called its *offer*. They are those that ``device_hints``,
+``cpu_hints`` and ``calculate_hints`` give for a pod that holds nothing yet. The tests compare them with those
+managers.
 """
 
 from __future__ import annotations
@@ -26,13 +28,13 @@ from numaplace.core.prediction.state import DeviceGroups, ManagersState
 from numaplace.core.topology_manager.score import utilization_score
 
 Offer = frozenset[int] | None
-"""The preferred masks that can hold a request; ``None``: the resource prefers nothing."""
+"""The preferred masks that can hold a request, or ``None`` if the resource has no preference."""
 
 NO_MASK: frozenset[int] = frozenset()
 
 
 class PreferredMasks:
-    """The offers in one state. Answers are kept: many requests name the same amounts."""
+    """The offers in one state of the node. They are cached, because many requests have the same amounts."""
 
     def __init__(self, node: KubeletModel, state: ManagersState) -> None:
         self._known = node.topology.mask
@@ -119,6 +121,7 @@ class PreferredMasks:
         return self._scores[key]
 
     def use(self, resource: ResourceName, mask: int) -> tuple[int, int]:
+        """Return the allocatable and the allocated amount of the resource on these NUMA nodes."""
         groups = self._state.devices.get(resource)
         if groups is not None:
             healthy = allocated = 0
@@ -149,9 +152,10 @@ class PreferredMasks:
 
 
 def device_offer(groups: DeviceGroups, size: int, *, withheld: int, known: int) -> Offer:
-    """Return the preferred masks that ``device_hints`` gives; ``None`` where no device shows topology.
+    """Return the preferred masks that ``device_hints`` gives; ``None`` if no device shows topology.
 
-    Free devices that touch a node of ``withheld`` show none. ``known`` are the machine's nodes.
+    Free devices on a NUMA node of the mask ``withheld`` show no topology. ``known`` is the mask of the
+    machine's NUMA nodes.
     """
     total: list[tuple[int, int]] = []
     free: list[tuple[int, int]] = []
@@ -183,7 +187,10 @@ def device_offer(groups: DeviceGroups, size: int, *, withheld: int, known: int) 
 
 
 def _least_width(total: Iterable[tuple[int, int]], nodes: tuple[int, ...], size: int) -> int:
-    """Return below how many nodes no set touches enough: it has no more than its nodes by themselves."""
+    """Return a lower bound for the number of NUMA nodes that together have ``size`` devices.
+
+    It counts each node's devices separately, so a device on several nodes can only make the bound lower.
+    """
     by_node = sorted((_touching(total, 1 << node) for node in nodes), reverse=True)
     return next((width for width, sum_ in enumerate(accumulate(by_node), 1) if sum_ >= size), len(nodes))
 

@@ -31,9 +31,9 @@ ByMask = Mapping[int, int]
 class Need:
     """One requested resource, in whole CPUs, bytes or devices.
 
-    ``fits`` are the masks that the resource prefers and has room on; ``None`` if it gave no hints.
-    ``capacity`` decides how many NUMA nodes it prefers, so it includes reserved CPUs. ``free`` is what was
-    left for the container. Both are empty if they are not known.
+    ``fits`` are the masks of the resource's preferred hints, or ``None`` if it gave no hints. ``capacity``
+    determines how many NUMA nodes are preferred, so it includes reserved CPUs. ``free`` is the amount that
+    was available to the container. These two are empty if they are not known.
     """
 
     resource: ResourceName
@@ -50,7 +50,7 @@ class Need:
         return _sum_on(self.free, mask) if self.has_topology else sum(self.free.values())
 
     def capacity_of(self, numa_nodes: int) -> int:
-        """Return the capacity of that many of the largest NUMA nodes."""
+        """Return the total capacity of the ``numa_nodes`` largest NUMA nodes."""
         singles = (1 << node for node in nodes_of(union_of(self.capacity)))
         largest = sorted(singles, key=lambda mask: -_sum_on(self.capacity, mask))
         return _sum_on(self.capacity, union_of(largest[:numa_nodes]))
@@ -80,10 +80,11 @@ class Reuse:
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
-    """``reason`` is the kubelet's. ``container`` is empty if the pod was aligned as a whole.
+    """Why a pod was rejected. ``reason`` is the kubelet's. ``container`` is empty under the scope ``pod``.
 
-    ``error`` is a manager's message, and ``failed`` are its resources; both are empty if the Topology Manager
-    rejected the pod. ``reuse`` is set only if the Topology Manager would accept the container without it.
+    If a resource manager rejected the pod, ``error`` is its message, and ``failed`` are the resources
+    concerned. Both are empty if the Topology Manager rejected it. ``reuse`` is set only if the Topology
+    Manager would accept the container if it did not have to reuse the resources of init containers.
     """
 
     reason: str
@@ -163,7 +164,10 @@ def _failed(reason: str, needs: Sequence[Need]) -> Iterator[ResourceName]:
 
 
 def _stock(managers: LoadedKubelet, resource: ResourceName, pod: Pod, name: str) -> tuple[ByMask, ByMask]:
-    """Return what is free and the capacity. The container's own and its init containers' shares are free."""
+    """Return the resource's free amounts and its capacity.
+
+    Amounts that this container already holds, or can reuse from init containers, count as free.
+    """
     free, capacity = Counter[int](), Counter[int]()
     cpu, memory = managers.cpu, managers.memory
     if resource == CPU:

@@ -1,11 +1,11 @@
-"""What pods may request, as far as NUMA placement is concerned.
+"""The requests of pods, reduced to the amounts that matter for NUMA placement.
 
-Sources are values: requests that the configuration declares, and those of pods seen on the node.
+A request comes from the configuration, or from a pod that was seen on the node.
 
-Assumed of every request: whole exclusive CPUs and memory are those of a Guaranteed pod without init
-containers. A request without CPUs and memory is a pod that requests devices only. Memory that is not named
-beside CPUs counts as one byte, CPUs that are not named beside memory as a fraction of one: name what your
-pods request.
+To predict its admission, a request is turned into a pod without init containers. If the request has CPUs or
+memory, that pod is Guaranteed; otherwise it requests only devices. A Guaranteed container needs both CPU and
+memory, so missing memory counts as one byte, and missing CPUs as a fraction of one. A configured request
+should therefore name everything that its pods request.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.core.model.podresources import PodUse, amounts_in
 
 AmountPairs = tuple[tuple[ResourceName, int], ...]
-"""(resource, amount) by name, all above 0: whole CPUs, bytes, or devices."""
+"""Pairs of resource and positive amount, sorted by resource. Amounts are whole CPUs, bytes or devices."""
 
 REQUEST_UID = PodUid("numaplace.request")
 """No pod of a real kubelet has this UID."""
@@ -60,9 +60,10 @@ class Request:
         return _amounts(pod_requests(self.pod()))
 
     def units(self, scope: Scope) -> tuple[Request, ...]:
-        """Return what the Topology Manager decides on: the pod as a whole, or each container by itself.
+        """Split the request into *units*, each of which gets one decision of the Topology Manager.
 
-        Under scope ``container`` the withheld set is renewed before the next container is admitted.
+        A unit is the whole pod under the scope ``pod``, and one container under the scope ``container``. In
+        the second case, steering updates the published topology before the next container is admitted.
         """
         if scope is Scope.POD or len(self.containers) == 1:
             return (self,) if self.containers else ()
@@ -91,13 +92,13 @@ def _amounts(amounts: Mapping[ResourceName, int]) -> AmountPairs:
 
 def _container(name: str, amounts: dict[ResourceName, int], *, placed: bool) -> Container:
     if placed:
-        # A Guaranteed pod names CPU and memory for all its containers; a thousandth of a CPU is shared.
+        # Each container of a Guaranteed pod needs CPU and memory. A request of 1m gets no exclusive CPU.
         amounts[CPU] = 1000 * amounts[CPU] if CPU in amounts else 1
         amounts.setdefault(MEMORY, 1)
     return Container(name, amounts, amounts)
 
 
 def seen_requests(pods: Iterable[PodUse]) -> tuple[Request, ...]:
-    """Return the distinct requests of what the pods hold, in their order; a pod without holdings has none."""
+    """Return the distinct requests that the pods' allocations show. Pods without allocations are skipped."""
     found = (Request.of(*filter(None, map(amounts_in, pod.containers))) for pod in pods)
     return tuple(dict.fromkeys(one for one in found if one.containers))

@@ -1,8 +1,8 @@
 """The node's present state as the kubelet's managers hold it, rebuilt from what PodResources shows.
 
-PodResources does not show everything (init containers, the shared pool, UIDs): the state of the CPU and the
-memory manager follows from the containers' exclusive CPUs and memory blocks. Where the two contradict each
-other, ``StateUnknown`` says why, and nothing may be withheld.
+PodResources omits init containers, the shared pool and UIDs. So the states of the CPU and memory managers are
+derived from the containers' exclusive CPUs and memory blocks. If those contradict the kubelet's
+configuration, the result is a ``StateUnknown`` with the reason, and steering must not withhold any topology.
 """
 
 from __future__ import annotations
@@ -27,10 +27,11 @@ from numaplace.core.state.snapshot import Snapshot
 
 
 class DeviceGroup(NamedTuple):
-    """The devices of one resource with the same NUMA nodes; ``mask`` 0: without topology.
+    """The devices of one resource that have the same NUMA nodes. ``mask`` is 0 for those without topology.
 
-    ``total`` counts all published ones, ``healthy`` and ``allocated`` the healthy ones and those in use of
-    them. The rest of ``total`` is unhealthy: no one gets it, but it counts for the width that is preferred.
+    ``total`` counts all published devices, ``healthy`` the healthy ones, and ``allocated`` the healthy ones
+    that are in use. Unhealthy devices cannot be allocated, but they count when the kubelet determines the
+    preferred number of NUMA nodes.
     """
 
     mask: int
@@ -47,7 +48,10 @@ DeviceGroups = tuple[DeviceGroup, ...]
 
 
 class Unseen(NamedTuple):
-    """Init containers hold between ``least`` and ``most`` of a resource, on NUMA nodes of ``mask``."""
+    """An amount that PodResources does not show, because init containers hold it.
+
+    It lies between ``least`` and ``most``, and is on the NUMA nodes of ``mask``.
+    """
 
     resource: ResourceName
     mask: int
@@ -57,12 +61,13 @@ class Unseen(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ManagersState:
-    """Who has what. Equal states have equal predictions.
+    """The allocations of the device, CPU and memory managers. Equal states give equal predictions.
 
-    ``unsettled`` is the mask of NUMA nodes on which a container under admission may still take an unknown
-    amount: what reads as free there is only an upper bound. ``snapshot`` says which pod has what, where that
-    is known; a summary of it takes a millisecond with 60 pods, and one rule needs it (``held_by_others``).
-    ``unseen`` may be allocated in addition.
+    - ``unsettled`` is the mask of the NUMA nodes on which a container under admission may still take an
+      unknown amount. Their free amounts are only upper bounds.
+    - ``unseen`` are amounts that init containers may hold in addition.
+    - ``snapshot``, if known, says which pod has which resources. It is kept whole, because summarizing it
+      takes a millisecond with 60 pods, and only ``held_by_others`` needs that.
     """
 
     devices: Mapping[ResourceName, DeviceGroups]
@@ -90,13 +95,14 @@ class _UnknownError(Exception):
 def state_of(
     snapshot: Snapshot, *, cpu: CpuPolicy, memory: MemoryPolicy, unsettled: int = 0
 ) -> ManagersState | StateUnknown:
-    """Rebuild the managers' states from a snapshot; ``StateUnknown`` where the two do not fit.
+    """Rebuild the managers' states from a snapshot; ``StateUnknown`` if it contradicts the policies.
 
     ``cpu`` and ``memory`` are the policies of this kubelet (``KubeletModel``).
 
-    Free unhealthy devices of resources that are not ours cannot be seen. They count for the width that the
-    kubelet prefers, but where it admits a request with that width the devices in it are seen, and they
-    suffice: what is admitted is predicted right, and what only seems to be admitted is refused by any set.
+    The snapshot lacks the free, unhealthy devices of resources that numaplace does not serve. Those count for
+    the number of NUMA nodes that the kubelet prefers, but the omission is harmless. If the kubelet admits a
+    request, it uses devices that the snapshot has, so the prediction is right. If it rejects a request that
+    seems to fit, it does so whatever topology is withheld.
     """
     try:
         _refuse_pod_level(snapshot.pods)
@@ -120,7 +126,7 @@ def cpu_state_of(snapshot: Snapshot, policy: CpuPolicy) -> CpuState | StateUnkno
 
 
 def _refuse_pod_level(pods: Sequence[PodUse]) -> None:
-    """Refuse pods with pod-level CPUs or memory: the managers here have that alpha gate off."""
+    """Raise for a pod with pod-level CPUs or memory. The ported managers do not model that alpha feature."""
     for pod in pods:
         of_containers = frozenset[int]().union(*(one.cpus for one in pod.containers))
         if pod.cpus - of_containers:
@@ -223,7 +229,7 @@ def _with_block(machine: MachineMemory, block: MemoryBlock, *, count: int) -> Ma
 
 
 def _check_capacity(snapshot: Snapshot, policy: StaticMemoryPolicy) -> None:
-    """Refuse where the kubelet reports another capacity: the reservation differs from its configuration."""
+    """Raise if the kubelet reports other allocatable memory than its configuration implies."""
     for type_, sums in policy.capacity.sums.items():
         tally = snapshot.tallies.get(type_)
         groups = () if tally is None else tally.groups

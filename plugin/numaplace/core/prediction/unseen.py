@@ -4,7 +4,8 @@ Devices and CPUs that no later container reuses stay allocated until the pod ter
 ``updateCPUsToReuse``). Memory is released when the next container starts (``memorymanager.AddContainer``),
 and a restarted kubelet allocates all of it again.
 
-A ``ManagersState`` is the best end of the range: it counts only what is certain. ``worst_end`` counts all.
+A ``ManagersState`` is the optimistic end of that range: it counts only the amounts that are certainly
+allocated. ``worst_end`` gives the other end, in which all possible amounts are allocated.
 """
 
 from __future__ import annotations
@@ -30,9 +31,10 @@ _HOLDER = PodUid("numaplace.init-containers")
 def unseen_of(
     node: KubeletModel, pod: Pod, homes: Mapping[str, int], *, readmitted: bool = False
 ) -> Iterator[Unseen]:
-    """Yield what the init containers may hold. ``homes`` has the NUMA nodes on which each container may be.
+    """Yield the amounts that the pod's init containers may hold.
 
-    A ``readmitted`` pod may have run when the kubelet started.
+    ``homes`` has, for each container, the mask of the NUMA nodes on which it may be. ``readmitted`` says that
+    the pod may already have been running when the kubelet started.
     """
     asked = [(one.kind is ContainerKind.INIT, homes[one.name], amounts_of(pod, one)) for one in pod.in_order]
     for resource in sorted({name for is_init, _, amounts in asked if is_init for name in amounts}):
@@ -55,7 +57,10 @@ def unseen_of(
 
 
 def _left(uses: Iterable[tuple[bool, int]]) -> int:
-    """Return the rest if each container reuses all that it can. A use is (of an init container, amount)."""
+    """Return the amount that only init containers hold, if each container reuses all that it can.
+
+    ``uses`` has a pair for each container, in order: whether it is an init container, and its amount.
+    """
     left = 0
     for is_init, amount in uses:
         left = max(left, amount) if is_init else max(left - amount, 0)
@@ -74,7 +79,7 @@ def with_unseen(node: KubeletModel, state: ManagersState, found: Iterable[Unseen
 
 
 def worst_end(node: KubeletModel, state: ManagersState) -> ManagersState:
-    """Return the state in which no NUMA node has more free than it is certain to have."""
+    """Return the state in which every ``unseen`` amount is allocated on each NUMA node that it may be on."""
     for one in state.unseen:
         for numa in nodes_of(one.mask):
             state = _taken(node, state, one.resource, numa, one.most)

@@ -22,10 +22,11 @@ from numaplace.core.topology_manager.policy import PolicyResult
 
 @dataclass(frozen=True, slots=True)
 class PodPrediction:
-    """``units`` are the Topology Manager's decisions by container; under scope ``pod`` the key is empty.
+    """The predicted admission of a pod.
 
-    It is not ``certain`` if a decision follows a container whose devices may come from several NUMA nodes:
-    the device plugin chooses how many come from each.
+    ``units`` are the Topology Manager's decisions by container; under the scope ``pod``, the only key is
+    empty. ``certain`` is false if a decision follows a container whose devices may come from several NUMA
+    nodes, because the device plugin then chooses how many come from each.
     """
 
     rejection: Rejection | None = None
@@ -50,7 +51,7 @@ class PodPrediction:
 def predict_pod(
     node: KubeletModel, state: ManagersState, pod: Pod, *, merge: Merge | None = None
 ) -> PodPrediction:
-    """Return what the kubelet does with the pod when it sees all topology. The node's policies are known."""
+    """Return what the kubelet does with the pod if no topology is withheld. Its policies must be known."""
     managers = LoadedKubelet(node, state, merge=merge)
     return prediction_of(managers.admit_once(pod), pod, managers)
 
@@ -75,10 +76,10 @@ def prediction_of(outcome: Outcome, pod: Pod, managers: LoadedKubelet | None = N
 def state_after(
     node: KubeletModel, state: ManagersState, managers: LoadedKubelet, pod: Pod, prediction: PodPrediction
 ) -> ManagersState | None:
-    """Return the state of ``managers``, which have admitted the pod, if the kubelet's must be the same.
+    """Return the state after ``managers`` admitted the pod, or ``None`` if the real kubelet's may differ.
 
     It may differ where a device plugin chooses among several NUMA nodes. The init containers' CPUs and memory
-    become a range, as after a List.
+    become a range (``unseen``), as in a state that is rebuilt from PodResources.
     """
     units = prediction.units.values()
     if (
@@ -113,7 +114,7 @@ def state_after(
 def holds_at_worst(
     node: KubeletModel, state: ManagersState, pod: Pod, prediction: PodPrediction, *, merge: Merge
 ) -> bool:
-    """Return whether each admitted unit can have its predicted NUMA nodes, whatever init containers hold."""
+    """Return whether the predicted NUMA nodes stay possible, even if init containers hold all they may."""
     if not state.unseen:
         return True
     units, missed = iter(prediction.units.values()), []
