@@ -1,1 +1,1 @@
-"""Node labels that say what fits one NUMA node, and the node affinity that matches them."""
+"""The *fit labels* of a Node say which requests it can still align. A pod's node affinity matches them."""

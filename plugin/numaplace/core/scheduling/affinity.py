@@ -38,7 +38,10 @@ PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
 class Operator(StrEnum):
-    """Of a node selector requirement. Only ``NotIn`` and ``DoesNotExist`` match a node without the label."""
+    """An operator of a node selector requirement.
+
+    Only ``NotIn`` and ``DoesNotExist`` match a node without the label.
+    """
 
     GT = "Gt"
     LT = "Lt"
@@ -125,10 +128,12 @@ def _avoid_without_devices(request: Request) -> Iterator[Term]:
 
 
 def _avoid(request: Request) -> Iterator[Term]:
-    """Say "the whole request fits the first NUMA node or another one", in terms that exclude each other.
+    """Yield terms for "the whole request fits the first NUMA node or another one" that exclude each other.
 
-    Terms add up, so a plain term for each side would prefer a node on which both fit. Instead the other NUMA
-    nodes have a term for each resource, which matches if that is the earliest resource that the first lacks.
+    The *first* NUMA node is the one with the most free resources (``keys.FIRST``). The weights of matching
+    terms add up, so one term for it and one for the others would favor a node on which both fit. Instead, the
+    other NUMA nodes have one term per resource. That term matches only if its resource is the earliest in the
+    request of which the first NUMA node has too little.
     """
     whole = {**request.devices, **request.compute}
     if len(whole) == 1:
@@ -160,7 +165,7 @@ def _pack(request: Request) -> Iterator[Term]:
 
 
 def _enough(kind: str, amounts: Amounts) -> tuple[Requirement, ...]:
-    """Require the amounts. Devices exclude the values that are too small, so a missing label is no limit."""
+    """Require these amounts. For devices, ``NotIn`` excludes smaller values, so a missing label passes."""
     return tuple(
         _at_least(kind, name, amount)
         if name in COMPUTE

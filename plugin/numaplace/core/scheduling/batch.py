@@ -10,7 +10,7 @@ KUEUE_POD_SET_LABEL = "kueue.x-k8s.io/podset"
 """Kueue adds it to the pods of a workload that it admits."""
 
 KUEUE_PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
-"""This annotation is a preference of the pod, which even the terms that avoid can outvote.
+"""With this annotation, a pod prefers a topology, which even numaplace's *avoid* terms can outvote.
 
 Kueue ranks racks by the sum of their nodes' scores, and gives up a preferred topology if the best rack cannot
 hold the gang (``findLevelWithFitDomains``). Take four pods of 2 GPUs. Two racks with two nodes of 2 free GPUs

@@ -1,4 +1,7 @@
-"""Which parts of the rule a workload gets. The choices of its owner and of other programs come first."""
+"""Decides which node affinity terms a pod gets: none, those that avoid nodes, or also those that pack.
+
+``affinity`` describes the terms. The choices of the workload's owner and of other programs come first.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ ALWAYS = "Always"
 
 
 class Choice(StrEnum):
-    """``PACK`` includes ``AVOID``."""
+    """The node affinity terms that a pod gets. ``PACK`` includes those of ``AVOID``."""
 
     NONE = "none"
     AVOID = "avoid"
@@ -53,14 +56,14 @@ def is_replica(
 def default_choice(
     *, is_replica: bool, has_spread_constraints: bool, has_kueue_topology: bool, scheduler: str
 ) -> Choice:
-    """Pack, unless something else distributes the pods.
+    """Choose ``PACK``, unless something else distributes the pods.
 
-    The scheduler spreads replicas, so that a service survives the failure of a node. No weight packs them
-    and keeps that: packing must outvote the preference for idle nodes, which can be stronger than the
-    spreading. Another scheduler has its own scores, such as a gang's network topology.
+    The scheduler spreads replicas, so that a service survives the failure of a node. No weight can pack
+    replicas and still keep that spreading: packing must outvote the preference for idle nodes, which can be
+    stronger than the spreading. Another scheduler has its own scores, such as a gang's network topology.
 
-    Kueue's topology-aware scheduling packs by itself, and can rank nodes by the terms before their room
-    (``sortedDomains``). Terms that pack would then scatter a gang over the fullest nodes.
+    Kueue's topology-aware scheduling packs by itself, and can rank nodes by their affinity score before their
+    free capacity (``sortedDomains``). Terms that pack would then scatter a gang over the fullest nodes.
     """
     is_distributed_by_others = (
         is_replica or has_spread_constraints or has_kueue_topology or scheduler != DEFAULT_SCHEDULER

@@ -1,11 +1,11 @@
 """Whether a pod gains by waiting under ``best-effort``, where the kubelet chooses its NUMA nodes.
 
-Free amounts do not tell that. With 1 + 2 free GPUs, a container with 2 GPUs fits NUMA node 1. But if an init
-container has taken an exclusive CPU of NUMA node 0, the hints must include that CPU, and the GPUs are split.
-So the pod's turn is planned, and each container is judged by its hint. A container is *loose* unless its hint
-is preferred, and has no more NUMA nodes than the container needs.
+The free amounts do not show that. With 1 + 2 free GPUs, a container with 2 GPUs fits NUMA node 1. But if an
+init container has taken an exclusive CPU of NUMA node 0, the hints must include that CPU, and the GPUs are
+split. So this module predicts the pod's admission, with steering, and judges each container by its hint. A
+container is *loose* if its hint is not preferred, or has more NUMA nodes than the container needs.
 
-A pod with a loose container waits only if the plan for the empty node has none.
+A pod with a loose container waits only if none of its containers would be loose on the empty node.
 """
 
 from __future__ import annotations
@@ -33,10 +33,10 @@ class Predictor(Protocol):
     """Returns the kubelet's result for a pod, or ``None`` if it is unknown (``core.steering.rehearsal``)."""
 
     def predict_after(self, pod: Pod, taken: Iterable[Unseen]) -> PodPrediction | None:
-        """On the present node, without the amounts that are ``taken``."""
+        """Predict on the node as it is now, after subtracting the amounts that are ``taken``."""
 
     def predict_alone(self, pod: Pod, empty: Snapshot) -> PodPrediction | None:
-        """On the node without other pods."""
+        """Predict on the node without any other pods."""
 
 
 def hinted_outlook(
@@ -47,9 +47,10 @@ def hinted_outlook(
     arrivals: Sequence[Arrival],
     assigned: Collection[ResourceName],
 ) -> Outlook | None:
-    """Judge the pod after the ``arrivals``. Return ``None`` if the hints are unknown, or do not decide.
+    """Judge whether waiting helps the pod, once the ``arrivals`` that precede it have been admitted.
 
-    ``assigned`` are the resources that are ``kept_together``.
+    Return ``None`` if the hints are unknown, or do not determine the placement. ``assigned`` is the result of
+    ``waiting.kept_together``.
     """
     widths = needed_widths(pod, view.snapshot)
     for taken in _taken_by(arrivals, view):
@@ -68,7 +69,10 @@ def hinted_outlook(
 
 
 def _taken_by(arrivals: Sequence[Arrival], view: NodeView) -> Iterator[list[Unseen]]:
-    """Yield both extremes, because the NUMA node of an arrival without a plan is unknown."""
+    """Yield the amounts that the arrivals take: once if they are packed, and once if they are spread.
+
+    Both are tried, because the NUMA node of an arrival without a plan is unknown.
+    """
     if not arrivals:
         yield []
         return

@@ -1,4 +1,6 @@
-"""The keys, units and limits of the fit labels. The chart's policies repeat them, and tests compare both.
+"""The keys, units and limits of the *fit labels*, which say which requests a Node can still align.
+
+The chart's policies repeat these constants, and tests compare both.
 
 Every key matches the pattern of 0.4.0. After a rollback, that version's admission policy therefore permits
 the removal of today's labels, and its daemon and its ``cleanup`` remove them.
@@ -13,16 +15,23 @@ from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_extended_re
 ALIGNED = "free.aligned"
 """The largest request for this resource alone that the node does not split, unlink or reject."""
 FIRST = "free.first"
-"""The same on the NUMA node with the most room. A request within all these labels is known to fit."""
+"""The same limit on the *first* NUMA node, which is the one with the most free resources.
+
+A request that is within the ``FIRST`` labels of all its resources is known to fit.
+"""
 OTHER = "free.other"
-"""The same on any of the other NUMA nodes. Absent if they hold no request that the first cannot hold."""
+"""The largest such limit on the other NUMA nodes. Absent if they fit no request that the first does not."""
 PACK = "leftover.pack"
-"""How strongly the node should draw pods, from 1 to 3 (``Stock.pack_level``). Absent if it should not."""
+"""How strongly the node should attract pods, from 1 to 3 (``Stock.pack_level``); absent for 0."""
 LEFTOVER = "leftover"
 """The most devices that are free on a NUMA node on which a device of the resource is in use."""
 
 PACK_STEPS = (0, 3 / 8, 5 / 8)
-"""Fractions of a node's devices. With one step, pods would spread over the nodes in use, and none drains."""
+"""The fractions of a node's devices in use above which its ``PACK`` level rises.
+
+With only one level, pods would spread over all nodes that are in use, and none of those would ever become
+empty.
+"""
 
 COMPUTE = (CPU, MEMORY, ResourceName("hugepages-2Mi"), ResourceName("hugepages-1Gi"))
 """The resources other than devices that have labels: exclusive CPUs, and pinned memory in MiB."""
@@ -31,7 +40,7 @@ UNLIMITED = 999_999_999
 """The value of a label that limits no request."""
 
 MAX_DEVICES = 16
-"""So many free devices count as unlimited, so that pods with plentiful devices cause no writes."""
+"""This many free devices or more count as unlimited, so that plentiful devices cause no label updates."""
 MAX_RESOURCES = 16
 MAX_DOMAIN_LENGTH = 253 - len(f"{PACK}..numaplace.io")
 MAX_NAME_LENGTH = 63

@@ -1,4 +1,8 @@
-"""The fit labels of a node: the requests that it can still align, and whether it should be filled."""
+"""The fit labels of a node: the requests that it can still align, and whether it should be filled.
+
+``keys`` describes each label, and ``affinity`` the terms that match them. An *arrival* is a pod that is on
+its way to the node.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,10 @@ def fit_labels(
     claims: Claims = NO_CLAIMS,
     legacy: bool = True,
 ) -> dict[str, str]:
-    """Return the labels after the arrivals. ``pack`` is the node's goal; ``view`` is without ``claims``."""
+    """Return the node's fit labels, as they will be once the ``arrivals`` have been admitted.
+
+    ``pack`` says that the node's goal is to pack. ``view`` must not already count the DRA ``claims``.
+    """
     room = Room(view, claims, arrivals=arrivals, pack=pack)
     devices = _labelled(room)
     # A resource without labels reads as unlimited, so beside it no request is known to fit.
@@ -49,7 +56,7 @@ def fit_labels(
 
 
 def unlabelled_resources(view: NodeView, claims: Claims = NO_CLAIMS) -> tuple[ResourceName, ...]:
-    """Return the resources that lack labels only for their number or the length of their name."""
+    """Return the resources that get no labels because there are too many, or their names are too long."""
     return _unlabelled(Room(view, claims))
 
 
@@ -63,7 +70,7 @@ def _unlabelled(room: Room) -> tuple[ResourceName, ...]:
 
 
 def _avoid_labels(limits: Limits, room: Room, devices: Sequence[ResourceName]) -> dict[str, int]:
-    """Leave out each label whose absence the terms read as unlimited."""
+    """Return the labels for the *avoid* terms, without those whose absence already means unlimited."""
     first, other = limits.together()
     alone = {name: limits.alone(name) for name in (*devices, *(COMPUTE if room.compute else ()))}
     labels = {
@@ -72,7 +79,7 @@ def _avoid_labels(limits: Limits, room: Room, devices: Sequence[ResourceName]) -
         for name, limit in amounts.items()
         if name in COMPUTE or limit != UNLIMITED
     }
-    # The term for a resource that the first NUMA node lacks compares with a number.
+    # Where the other NUMA nodes have more than the first, the term uses ``Gt``, which needs the label.
     return labels | {key_of(OTHER, name): limit for name, limit in other.items() if limit > first[name]}
 
 
@@ -89,9 +96,10 @@ def _pack_labels(view: NodeView, room: Room, devices: Sequence[ResourceName]) ->
 
 
 def _are_whole_devices(view: NodeView, resource: ResourceName) -> bool:
-    """Return whether each pod has its own hardware. Packed shares would crowd one card while others idle.
+    """Return whether each pod gets its own hardware. Packed shares would crowd one card while others idle.
 
-    Devices without a NUMA node are mostly tickets to one shared device, such as an RDMA port or /dev/fuse.
+    Devices without a NUMA node mostly just grant access to one shared device, such as an RDMA port or
+    /dev/fuse.
     """
     there = view.located.get(resource, NOT_LOCATED)
     return (any(port.mask for port in there.ports) or there.kind is DeviceKind.GPU) and there.sharing.whole

@@ -11,9 +11,9 @@ from numaplace.core.scheduling.room import Room
 FREE = "free"
 """The most devices, or exclusive CPUs, that are free on one NUMA node."""
 CPUS_BESIDE = {1: "cpus-1", 2: "cpus-2", 4: "cpus-4"}
-"""By a number of devices: the most free exclusive CPUs on a NUMA node that has so many devices free."""
+"""For 1, 2 and 4 devices: the most free exclusive CPUs on a NUMA node with that many free devices."""
 FEWEST_CPUS = {1: "mincpu-1", 2: "mincpu-2", 4: "mincpu-4"}
-"""The same with the fewest CPUs above 0."""
+"""Like ``CPUS_BESIDE``, but the smallest number of free CPUs that is above 0."""
 
 MAX_CPUS = 999
 """Also the value of each CPU label on a node without exclusive CPUs, where any number fits."""

@@ -26,10 +26,12 @@ _MIB_PER_GIB = 1024
 
 
 class Limits:
-    """The limits of ``devices`` and of ``COMPUTE``, in the labels' units.
+    """The largest aligned request for each of ``devices`` and of ``COMPUTE``, in the labels' units.
 
-    A limit that covers everything free is ``UNLIMITED``, which saves writes: the scheduler sends no larger
-    request. A node that ``draws_pods`` does not rely on that, because its allocatable resources can lag.
+    A limit that covers everything free becomes ``UNLIMITED``. That saves label updates, and is safe because
+    the scheduler sends no larger request anyway. ``draws_pods`` says that the node has labels that attract
+    pods for packing. Such a node states its real limits, because its allocatable resources in the API server
+    can lag.
     """
 
     def __init__(
@@ -60,7 +62,8 @@ class Limits:
         order = room.devices[self._devices[0]].best_order() if self._devices else room.nodes
         ranked = sorted(with_devices or room.nodes, key=self._roominess, reverse=True)
         possible = [self._of_whole_request(_beginning_with(node, order)) for node in ranked]
-        # Links do not limit the others, so unlinked GPUs beside their NICs still rank above a split pod.
+        # Links limit only the first NUMA node. That way, a node that has unlinked GPUs next to their NICs
+        # still ranks above a node that would split the pod.
         first = {name: self._linked(name, n) for name, n in self._certain(ranked[0], possible[0]).items()}
         others = [one for one in possible if any(one[name] > first[name] for name in first)]
         return first, {name: max(one[name] for one in others) for name in first} if others else {}
@@ -71,9 +74,10 @@ class Limits:
         return min(limit, links.limit or limit) if links else limit
 
     def _certain(self, node: int, possible: Amounts) -> Amounts:
-        """Reduce what a NUMA node could hold to what the kubelet is certain to align.
+        """Reduce the amounts that a NUMA node could hold to those that the kubelet is certain to align.
 
-        The difference counts as ``other``, so such a pod neither avoids the node nor is drawn to it.
+        The difference is published in the ``other`` labels, so a pod that needs it neither avoids the node
+        nor is attracted to it.
         """
         room = self._room
         if not self._draws_pods or len(room.nodes) == 1 or len(room.stocks) == 1:
@@ -87,7 +91,10 @@ class Limits:
         return possible
 
     def _roominess(self, node: int) -> list[float]:
-        """Rank by the scarcest of the leading devices, CPUs and memory, and then by each resource."""
+        """Return a NUMA node's rank: its smallest free share of the main resources, then each free amount.
+
+        The main resources are the first device resource, CPUs and memory.
+        """
         stocks = self._room.stocks
         main = [stocks[name] for name in (*self._devices[:1], CPU, MEMORY) if name in stocks]
         scarcest = min((stock.on(node) / max(*stock.capacity.values(), 1) for stock in main), default=0.0)
@@ -106,7 +113,8 @@ class Limits:
         """Return whether the resource is no reason to rank this node below a node without a daemon.
 
         An empty node also splits some pods, such as one with a NIC of each NUMA node. Unless it rejects them,
-        no node of its model can do better. That does not hold for claims, whose order differs between nodes.
+        no node with the same hardware can do better. That does not hold for DRA devices, because their order
+        of allocation differs between nodes.
         """
         stock = self._room.stocks.get(resource)
         return stock is None or (

@@ -1,13 +1,13 @@
 """Keeps a node that would give a pod unlinked GPUs from outranking an empty node.
 
-Two NUMA nodes have the pairs ``a b``, ``c d`` and ``e f``, ``g h``, and ``b`` and ``d`` are in use. Whether a
-pod with two GPUs gets a pair depends on the order of the choices:
+Suppose that one NUMA node has the linked pairs ``a b`` and ``c d``, the other has ``e f`` and ``g h``, and
+``b`` and ``d`` are in use. Whether a pod with two GPUs gets a pair depends on the order of the choices:
 
 - *Links first.* The vendor's plugin chooses from the whole machine, and takes ``e f``. Only when no pair is
   left does the node break a link. Its labels then say that it splits such a pod.
-- *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, and with it ``a c``.
-  A limit of one GPU would hide the room for four, and rank the node with those that reject the pod. So its
-  limits stay, and it only stops drawing pods.
+- *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, and with it ``a c``. A
+  label with a limit of one GPU would hide that four linked GPUs are free, and rank the node with those that
+  reject the pod. So the limits stay as they are, and the node only stops attracting pods for packing.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from numaplace.core.model.names import Ids
 
 
 class FreeLinks:
-    """The free GPUs of a resource with links. ``aligns``: a policy confines pods to NUMA nodes."""
+    """The free GPUs of a resource with links. ``aligns`` says that a policy confines pods to NUMA nodes."""
 
     def __init__(self, own: Located, free: Ids, *, aligns: bool) -> None:
         self._links, self._by_mask, self._free = own.links, own.by_mask, free
@@ -35,7 +35,11 @@ class FreeLinks:
 
     @property
     def may_draw_pods(self) -> bool:
-        """False if a NUMA node would break a link that it keeps when idle, and ``limit`` does not say so."""
+        """Whether the node may attract pods for packing.
+
+        It may not if a NUMA node would break a link that it keeps when idle, and ``limit`` does not show
+        that.
+        """
         if self._links_first:
             return True
         limit = self._links.limit
@@ -45,10 +49,11 @@ class FreeLinks:
         )
 
     def take(self, by_node: Mapping[int, int]) -> None:
-        """Subtract an arriving pod, which is expected to take so many GPUs of each NUMA node."""
+        """Subtract an arriving pod. ``by_node`` has the number of GPUs that it takes from each NUMA node."""
         pools = [(self._by_mask.get(1 << node, self._free), count) for node, count in by_node.items()]
         total = sum(by_node.values())
-        # For one GPU the plugin follows numaplace, which keeps to the strategy's NUMA node if the links do.
+        # For one GPU, the plugin follows numaplace's choice. That is on the strategy's NUMA node, unless
+        # links cross NUMA nodes.
         if self._links_first and (total > 1 or self._links.cross_numa_nodes):
             pools = [(self._free, total)]
         for pool, count in pools:

@@ -1,4 +1,7 @@
-"""The containers to which the marker is added. The chart's ``_mutation.tpl`` has the same rule in CEL."""
+"""Decides which containers get the marker resource (``names.MARKER``), by which numaplace steers them.
+
+The chart's ``_mutation.tpl`` has the same rule in CEL.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ def needs_marker(pod: Pod, container: Container, *, ignored: tuple[str, ...]) ->
     """Return whether the container lacks the marker, and has a resource that the kubelet aligns.
 
     ``ignored`` are the prefixes of resources that are on no NUMA node. An ordinary init container gets no
-    marker, which there can fail the running pod when the kubelet restarts.
+    marker, because a marker there can make the running pod fail when the kubelet restarts.
     """
 
     def is_aligned(name: ResourceName) -> bool:

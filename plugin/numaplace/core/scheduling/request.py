@@ -1,4 +1,7 @@
-"""The part of a pod's request that the fit labels describe."""
+"""The part of a pod's request that the fit labels describe.
+
+The *fit labels* of a Node say which requests it can still align (``keys``).
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from numaplace.core.scheduling.keys import (
 )
 
 MAX_POD_RESOURCES = 5
-"""GPUs and four rails. The size of the affinity grows with the square of this number."""
+"""Enough for GPUs and four NIC resources. The size of the affinity grows with the square of this number."""
 
 KINDS_BY_IMPORTANCE = (DeviceKind.GPU, DeviceKind.NIC, DeviceKind.OTHER)
 

@@ -21,16 +21,20 @@ from numaplace.core.topology_manager.options import PolicyName
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """A pod that is on its way to the node, or under admission. ``numa_nodes`` is its plan, if it has one."""
+    """A pod that is on its way to the node, or under admission. ``numa_nodes`` are those planned for it."""
 
     pod: Pod
     numa_nodes: tuple[int, ...] = ()
 
 
 class Room:
-    """``devices`` are the resources with NUMA nodes, and ``compute`` the CPUs and memory that are pinned.
+    """The free resources of each NUMA node, after subtracting the ``arrivals``.
 
-    An arrival without a plan takes the fullest NUMA node that holds it if ``pack``, else the emptiest.
+    ``devices`` are the device resources with NUMA nodes, and ``claimable`` those among them that DRA
+    provides. ``compute`` are the CPUs and memory types that the node pins. ``stocks`` has them all.
+
+    An arrival without planned NUMA nodes takes the fullest NUMA node that can hold it if ``pack``, and
+    otherwise the emptiest.
     """
 
     def __init__(
@@ -38,7 +42,8 @@ class Room:
     ) -> None:
         snapshot = view.snapshot
         if arrivals and view.granted:
-            # A grant in flight has no pod yet, and would count a second time in its arrival.
+            # Devices that were just allocated are not attributed to a pod yet. Drop them, or they would be
+            # counted again with their arriving pod.
             snapshot = NodeView.of(
                 view.topology, view.allocatable, view.pods, devices=view.devices, located=view.located
             ).snapshot
@@ -70,7 +75,7 @@ class Room:
         return {node for name, stock in self.compute.items() if is_memory(name) for node in stock.in_use}
 
     def _claim(self, pod: Pod) -> None:
-        """Take the devices behind the pod's extended resources, from each class that selects them."""
+        """Take the DRA devices that back the pod's extended resources, from each class that selects them."""
         for name, count in pod.effective_limits.items():
             for device in list(self.claimable[name].queue)[:count] if name in self.claimable else ():
                 for stock in self.claimable.values():
@@ -98,13 +103,13 @@ class Room:
                 self.links[name].take(taken)
 
     def rank(self, request: Amounts, node: int, *, pack: bool) -> tuple[bool, int, float]:
-        """Order the NUMA nodes that fit by the strategy, and then the others from the emptiest."""
+        """Return a sort key: NUMA nodes that fit, by the strategy, and then the others, emptiest first."""
         stocks = [self.stocks[name] for name in request]
         fits = all(self.stocks[name].on(node) >= amount for name, amount in request.items())
         spare = sum(stock.free[node] / (stock.capacity[node] or 1) for stock in stocks)
         if not (fits and pack):
             return not fits, 0, -spare
-        # As ``Criterion.UNEQUAL_NUMA_NODES``.
+        # Rank NUMA nodes of unequal size as placement does (``Criterion.UNEQUAL_NUMA_NODES``).
         unequal = [
             stock.free[node]
             for name, stock in self.devices.items()
@@ -146,7 +151,7 @@ def _stock(snapshot: Snapshot, resource: ResourceName) -> Stock:
 
 
 def _first_fit_stocks(claims: Claims, snapshot: Snapshot) -> Iterator[tuple[ResourceName, FirstFitStock]]:
-    """Yield the classes whose devices all have a known NUMA node."""
+    """Yield a stock for each DeviceClass whose devices each have one known NUMA node."""
     nodes, counted = snapshot.topology.nodes, claims.counted_in(snapshot)
     for name, order in claims.first_fit.items():
         located = {(resource, id_): claims.devices[resource][id_].nodes or nodes for resource, id_ in order}

@@ -17,9 +17,11 @@ from numaplace.core.state.claims import ClaimedDevice
 
 @dataclass
 class Stock:
-    """Devices, CPUs or bytes by NUMA node. ``anywhere`` are the free devices without a NUMA node.
+    """The devices, CPUs or bytes of one resource, by NUMA node.
 
-    ``unhealthy`` devices are no capacity, but count for the machine's size: a healthy node would do better.
+    ``in_use`` are the NUMA nodes on which some of it is allocated. ``anywhere`` counts the free devices
+    without a NUMA node. ``unhealthy`` devices are not part of ``capacity``, but count for the machine's size,
+    because a healthy node could align a request that they force to split.
     """
 
     capacity: dict[int, int]
@@ -35,7 +37,7 @@ class Stock:
 
     @property
     def pack_level(self) -> int:
-        """How strongly the node should draw pods: the number of ``PACK_STEPS`` that its use exceeds."""
+        """How strongly the node should attract pods: the number of ``PACK_STEPS`` that its use exceeds."""
         capacity = sum(self.capacity.values()) + self.capacity_anywhere
         return sum(capacity - self.total_free > step * capacity for step in PACK_STEPS)
 
@@ -62,7 +64,10 @@ class Stock:
         return found
 
     def take(self, amount: int, order: Sequence[int]) -> Counter[int]:
-        """Return the amounts taken by NUMA node. Devices without one count for the first."""
+        """Take the amount, and return how much came from each NUMA node.
+
+        Devices without a NUMA node are counted for the first one in ``order``.
+        """
         by_node = Counter[int]()
         for node in order:
             if taken := min(amount, self.free[node]):
@@ -91,10 +96,10 @@ class FirstFitStock(Stock):
 
     @property
     def pack_level(self) -> int:
-        """Of the nodes in use, those whose next devices are a whole NUMA node come last.
+        """For a node in use: the lowest level if its next devices are a whole NUMA node, else the highest.
 
-        Only they can align the largest pods, which most empty nodes cannot. Small pods should rather take the
-        few devices that stand before such a run.
+        Only such nodes can align the largest pods, which most empty nodes cannot. Small pods should therefore
+        go to other nodes, and use up the few devices that precede such a run.
         """
         level, size = super().pack_level, max(self.capacity.values())
         can_split = 1 < size < sum(self.capacity.values())

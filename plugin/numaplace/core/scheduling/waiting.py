@@ -1,15 +1,17 @@
 """Whether a pod gains by waiting: the node would split it now, and would align it when empty.
 
 ``core.state.misaligned`` defines a split container by the devices that it has. Here the same rule is applied
-beforehand, to counts. The containers take their room in the kubelet's order, and each needs a *layout* that
-is free: for each of its resources, the NUMA nodes from which it may come without a split.
+before admission, to the requested amounts. The containers are placed in the kubelet's order, and each needs a
+*layout* that has enough free. A layout names, for each of the container's resources, the NUMA nodes from
+which it may come without a split.
 
 For example, on a node with 4 + 4 GPUs, a container with 2 GPUs has the layouts {0} and {1}, so it waits while
 1 + 1 are free. A container with 6 GPUs needs both NUMA nodes anyway, and never waits.
 
-Only the resources count that the node would really take from a free layout: under ``none``, those that
-numaplace assigns. Under ``best-effort``, ``core.scheduling.hinted_outlook`` asks the model of the kubelet
-instead. The counts stand in where that has no answer, with all resources.
+A resource counts only if the node would really allocate it within a free layout. Under the policy ``none``,
+those are the resources that numaplace assigns. Under ``best-effort``, ``core.scheduling.hinted_outlook`` uses
+the model of the kubelet instead. If that gives no result, this module is the fallback, and counts all
+resources.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
 
 MAX_CONTAINERS = 8
-"""With devices, exclusive CPUs or pinned memory. It bounds the work for one pod."""
+"""The most containers with devices, exclusive CPUs or pinned memory. It bounds the work for one pod."""
 
 _Nodes = tuple[int, ...]
 _Layout = Mapping[ResourceName, _Nodes]
@@ -43,7 +45,11 @@ _Layout = Mapping[ResourceName, _Nodes]
 
 @dataclass(frozen=True, slots=True)
 class Outlook:
-    """``split`` names a container for which waiting helps. ``obstacle`` says why it cannot help one."""
+    """Whether waiting helps a pod.
+
+    ``split`` names a container that would be split now, but not on the empty node. ``obstacle`` says why
+    waiting cannot prevent a split. If both are empty, there is no reason to wait.
+    """
 
     split: str = ""
     obstacle: str = ""
@@ -52,9 +58,10 @@ class Outlook:
 def kept_together(
     served: Collection[ResourceName], view: NodeView, *, vendor_chooses: Collection[ResourceName]
 ) -> set[ResourceName]:
-    """Return the resources of which a container gets one NUMA node's devices if enough are free there.
+    """Return the resources whose devices come from one NUMA node whenever that node has enough free.
 
-    Plugins that choose by links or distance do that too. Shares go to the least busy cards instead.
+    That is true when numaplace chooses, and also when a vendor plugin chooses by links or distance. It is not
+    true when a vendor plugin puts shares on the least busy cards, or follows its own scheduler.
     """
 
     def is_scattered(name: ResourceName) -> bool:
@@ -67,7 +74,10 @@ def kept_together(
 def outlook_of(
     pod: Pod, view: NodeView, *, arrivals: Sequence[Arrival], assigned: Collection[ResourceName], pack: bool
 ) -> Outlook:
-    """Judge the pod after the ``arrivals``. ``assigned`` are the resources that are ``kept_together``."""
+    """Judge whether waiting helps the pod, once the ``arrivals`` that precede it have been admitted.
+
+    ``assigned`` is the result of ``kept_together``.
+    """
     if view.policy and view.policy.name in (PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE):
         return Outlook()  # These policies reject a pod instead of splitting it.
     empty = _Space(emptied(view))
@@ -80,7 +90,8 @@ def outlook_of(
     needs = [rule.need_of(name, amounts) for name, amounts in requests.items()]
     if container := empty.first_split(needs, pack=pack):
         return Outlook(obstacle=f"the node would split container {container} even without other pods")
-    # The NUMA node of an arrival may be unknown, so both extremes are tried. The next attempt knows it.
+    # The NUMA node of an arrival may be unknown, so try both packing and spreading it. It will be known by
+    # the pod's next attempt to bind.
     for arrivals_pack in (True, False) if arrivals else (pack,):
         if container := _Space(view, arrivals, pack=arrivals_pack).first_split(needs, pack=pack):
             return Outlook(split=container)
@@ -103,7 +114,7 @@ def claimed_outlook(pod: Pod, view: NodeView, claims: Claims) -> Outlook | None:
 
 
 def has_best_effort_kubelet(view: NodeView) -> bool:
-    """Under NRI, the view has numaplace's own policy instead."""
+    """Return whether the kubelet's policy is ``best-effort``. Under NRI, the view has numaplace's policy."""
     return not view.nri and view.policy is not None and view.policy.name is PolicyName.BEST_EFFORT
 
 
@@ -134,7 +145,10 @@ def _width(snapshot: Snapshot, amounts: Amounts) -> int:
 
 
 def _requests(pod: Pod, located: Collection[ResourceName]) -> Iterator[tuple[str, Amounts]]:
-    """Skip ordinary init containers: they end, and PodResources does not report them."""
+    """Yield each container's amounts of the ``located`` resources.
+
+    Ordinary init containers are skipped, because they exit, and PodResources does not report them.
+    """
     for container in pod.in_order:
         amounts = {name: n for name, n in amounts_of(pod, container).items() if name in located}
         if amounts and container.kind is not ContainerKind.INIT:

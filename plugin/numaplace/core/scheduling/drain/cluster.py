@@ -32,7 +32,7 @@ CORDON = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 
 @dataclass(frozen=True, slots=True)
 class Toleration:
-    """An empty key or effect matches any."""
+    """A pod's toleration. An empty key or effect matches any."""
 
     key: str
     operator: str
@@ -129,7 +129,11 @@ class Constraints:
 
 @dataclass(frozen=True, slots=True)
 class Requests:
-    """``total`` counts for the scheduler. ``aligned`` has the devices, whole CPUs and bytes to align."""
+    """A pod's requests.
+
+    ``total`` is the request that the scheduler counts. ``aligned`` has the devices, whole CPUs and bytes that
+    must be aligned, and ``devices`` only the devices among those.
+    """
 
     total: Amounts
     aligned: Amounts

@@ -39,7 +39,11 @@ def distinct_pods(pods: Sequence[ClusterPod]) -> Iterator[ClusterPod]:
 
 
 class Demand:
-    """``request`` and ``aligned`` have whole CPUs. If the pod requests more, its amount counts."""
+    """The requirements of the pod for which a node is to be freed.
+
+    ``request`` is the user's request, and ``pod`` a Pending pod that matches it, if any. ``aligned`` has the
+    larger of their amounts for each resource to align. ``request`` and ``aligned`` count whole CPUs.
+    """
 
     def __init__(self, cluster: Cluster, request: Amounts, pod: ClusterPod | None = None) -> None:
         self._cluster, self.request, self.pod = cluster, request, pod
@@ -50,7 +54,7 @@ class Demand:
     def has_room_on(self, name: str, alignment: Alignment) -> bool:
         """Return whether a node that can align the request could take its pod now."""
         node = self._cluster.nodes.get(name)
-        if node is None:  # Nothing contradicts its daemon.
+        if node is None:  # Without a Node object, trust the daemon's report.
             return True
         if self.mismatch(node) or not self.accepts_neighbours(node):
             return False
@@ -60,14 +64,17 @@ class Demand:
         return self.aligned == self.request or alignment.has_room(name, self.aligned, without=())
 
     def mismatch(self, node: ClusterNode) -> str:
-        """Return why no eviction makes the node suitable, as the end of a sentence about it; or nothing."""
+        """Return why no eviction can make the node suitable, or an empty string if one may.
+
+        The reason continues a sentence that begins with the node's name.
+        """
         if not node.is_in_service:
             return "is cordoned, not ready or under pressure"
         if self.pod and not self.pod.constraints.selects(node):
             return f"does not match the node selector or affinity of {self.pod}"
         if self.pod and not self.pod.constraints.tolerates(node.taints):
             return f"has a taint that {self.pod} does not tolerate"
-        # An eviction lifts only a limit of the node itself, because the replacement may stay in the zone.
+        # An eviction can only lift a per-node limit, because the replacement may stay in the same zone.
         if not all(limit.on(node) for limit in self._limits if limit.topology_key != _HOSTNAME):
             return NEIGHBOURS
         return ""

@@ -15,7 +15,11 @@ _UNLIMITED = sys.maxsize
 
 @dataclass(slots=True)
 class DomainLimit:
-    """The new pods that each value of a Node label may still get. ``None`` is a missing label."""
+    """How many new pods each *domain* may still get. A domain is a value of the Node label ``topology_key``.
+
+    In ``left``, the key ``None`` stands for nodes without that label. ``elsewhere`` is the limit of all
+    domains that ``left`` does not list.
+    """
 
     topology_key: str
     left: dict[str | None, int]
@@ -31,7 +35,7 @@ class DomainLimit:
 def domain_limits(
     cluster: Cluster, pod: ClusterPod, *, evicted: Collection[ClusterPod]
 ) -> Iterator[DomainLimit]:
-    """Yield the limits for new pods like this one. An anti-affinity binds the pods on both of its sides."""
+    """Yield the limits for new pods like this one. The anti-affinities of other pods limit them too."""
     for spread in pod.constraints.spread:
         yield _spread_limit(cluster, pod, spread=spread, evicted=evicted)
     for term in pod.constraints.anti_affinity:

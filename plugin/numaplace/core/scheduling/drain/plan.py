@@ -26,7 +26,11 @@ _CONTESTED_ROOM = "could lose its room on other nodes to another evicted replica
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One ``kubectl drain``. ``room_on`` are nodes with enough room; the scheduler may prefer others."""
+    """One ``kubectl drain``.
+
+    ``room_on`` are nodes that together have room for the replacements; the scheduler may prefer others.
+    ``unchecked`` names the constraints that the plan could not verify.
+    """
 
     group: Group
     room_on: tuple[str, ...]
@@ -84,7 +88,8 @@ class Planner:
     def plan(self, in_the_way: Mapping[str, Collection[PodKey]]) -> Plan | list[Obstacle]:
         """Return the cheapest plan, or an obstacle for each node.
 
-        ``in_the_way`` has the nodes to consider, each with the fewest pods of any kind that have to leave.
+        ``in_the_way`` has the nodes to consider. For each, it has the smallest set of pods whose eviction
+        would make room, whether or not those pods may be evicted.
         """
         screened = [self._screen(node, pods) for node, pods in in_the_way.items()]
         obstacles = [one for one in screened if isinstance(one, Obstacle)]
@@ -129,7 +134,10 @@ class Planner:
         return self._in_order(candidate.node, self._needed(candidate, groups))
 
     def _needed(self, candidate: _Candidate, groups: Sequence[Group]) -> Sequence[Group]:
-        """Leave out each group that can stay, as for a request of half a node."""
+        """Return the groups that must be evicted.
+
+        Some can stay if the request needs only part of the node.
+        """
 
         def rank(group: Group) -> tuple[bool, int]:
             return any(pod.key in candidate.in_the_way for pod in group.pods), -len(group.pods)
@@ -141,9 +149,10 @@ class Planner:
         return groups
 
     def _in_order(self, node: str, groups: Sequence[Group]) -> Plan | Obstacle:
-        """Evict the largest replicas first.
+        """Order the steps so that the largest replicas are evicted first.
 
-        A ReplicaSet replaces a pod while ``kubectl drain`` waits for its end, so later steps are no rivals.
+        A ReplicaSet replaces a pod while ``kubectl drain`` still waits for it to terminate. So only the
+        replicas of earlier steps compete with a step for room.
         """
         groups = sorted(groups, key=lambda group: -sum(group.replica.requests.devices.values()))
         steps = []

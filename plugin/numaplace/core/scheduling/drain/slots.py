@@ -33,7 +33,7 @@ class Alignment(Protocol):
 
 
 class Destinations:
-    """The nodes on which room for a replacement counts."""
+    """The nodes that may receive the replacements of evicted replicas."""
 
     def __init__(self, cluster: Cluster, alignment: Alignment, *, nodes: Sequence[ClusterNode]) -> None:
         self._cluster, self._alignment, self._nodes = cluster, alignment, nodes
