@@ -1,4 +1,7 @@
-"""Checks the published withheld set against pods that the API server has just bound to the node."""
+"""Checks the published withheld set against pods that the API server has just bound to the node.
+
+The *withheld set* consists of the free devices that steering publishes without topology.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +28,16 @@ def invalidates(
     requests: Iterable[Request],
     withheld: Withheld,
 ) -> bool:
-    """Return whether a pod comes that the set was not tried with and is wrong for, or that takes room unseen.
+    """Return whether one of the arriving pods makes the withheld set unsafe.
 
-    That includes a pod whose init containers determine where its devices are (``tied_in``).
-    ``requests`` are those that the set was tried with in ``state``. A pod that requests none of the steerable
-    resources is admitted without a call to us: the next pod finds the set, and fewer CPUs, less memory, or
-    fewer devices of other plugins.
+    ``requests`` are those that the set was checked against in ``state``. A pod makes it unsafe in three
+    cases:
+
+    - Its init containers determine where its devices are (``tied_in``).
+    - It requests no steerable resource, but another resource that ``requests`` need. The kubelet admits it
+      without a call to numaplace, so the next pod would meet the same set with fewer free CPUs, less memory,
+      or fewer devices of other plugins.
+    - Its request is not among ``requests``, and the set harms it.
     """
     pods = tuple(pods)
     if tied_in({(pod.namespace, pod.name): pod for pod in pods}, node) is not None:
@@ -57,7 +64,7 @@ def _is_harmed(unit: Request, node: KubeletModel, state: ManagersState, withheld
     if not withheld.keys() & unit.total.keys():
         return False
     if any(not is_compute(name) and name not in state.devices for name in unit.total):
-        # Of a plugin that has registered since: where its devices are is not known.
+        # The resource's plugin has registered since the state was built, so its topology is unknown.
         return True
     forecast = Forecast(node, state, strategic=node.options, budget=Budget(MAX_PREDICTIONS))
     try:

@@ -1,8 +1,10 @@
 """Chooses the topology to withhold when the next pod is unknown.
 
-No possible request may be worse off (``prediction.harm``), and each known request must get the NUMA nodes
-that the strategy prefers. If no set achieves both, or nothing is gained, the decision gives the reason and
-withholds nothing. Requests that share a steerable resource are steered all together or not at all.
+The *withheld set* consists of the free devices that are published without topology, so that the kubelet
+prefers other NUMA nodes. No possible request may be worse off for it (``prediction.harm``), and each known
+request must get the NUMA nodes that the strategy prefers. If no set achieves both, or nothing is gained, the
+decision gives the reason and withholds nothing. Requests that share a steerable resource are steered all
+together or not at all.
 
 Decisions that are each harmless can add up to a rejection: with pods of several sizes, one pod's placement
 determines the room for the next. So steering acts only for a single request, or for interchangeable ones.
@@ -42,14 +44,16 @@ def choose(
     certain: bool = True,
     preferring: Withheld = NOTHING_WITHHELD,
 ) -> SteeringDecision:
-    """Return the withheld set for the next admission. Equal arguments give equal decisions; nothing raises.
+    """Return the withheld set for the next admission. It is deterministic, and never raises.
 
-    ``states`` are those that the node may be in then, the likeliest first (``state_of``, ``next_states``):
-    the strategy is followed in the first one, no request is harmed in any. ``requests`` are all that
-    may arrive; without any nothing is withheld. ``kept`` are NUMA nodes on which a container under admission
-    may still be given devices of a resource: they keep their true topology. Unless ``certain``, other
-    requests may arrive, and under a policy that rejects pods the set must be safe for any request. Among
-    equally good sets, one close to ``preferring`` is chosen.
+    - ``states`` are the states that the node may be in by then, the likeliest first (``state_of``,
+      ``next_states``). The set follows the strategy in the first state, and harms no request in any.
+    - ``requests`` are the requests that may arrive. If there are none, nothing is withheld.
+    - ``kept`` has, by resource, the NUMA nodes on which a container under admission may still get devices.
+      These keep their true topology.
+    - ``certain`` says that no other requests can arrive. If it is false, and the policy rejects pods, the set
+      must be safe for any request.
+    - ``preferring`` breaks ties: among equally good sets, one close to it is chosen.
     """
     off = _off(node, states, requests, settings)
     if off is not None or isinstance(states, StateUnknown):
@@ -192,6 +196,10 @@ class _Steering:
     def _components(
         self, requests: Sequence[Request]
     ) -> Iterator[tuple[frozenset[ResourceName], Sequence[Request]]]:
+        """Group the requests that share a steerable resource, directly or through others.
+
+        Yield each group.
+        """
         ours = self._node.steerable & self._states[0].devices.keys()
         scope = self._node.scope
         distinct = dict.fromkeys(unit for request in requests for unit in request.units(scope))

@@ -1,8 +1,9 @@
 """Proves that a withheld set harms no request at all, under the policy ``single-numa-node``.
 
-For each NUMA node with withheld topology, there must be another with true topology and at least as many free
-devices, exclusive CPUs and bytes of every kind. Any pod that fits the first then fits the second. The other
-policies may admit a pod on several NUMA nodes, which this comparison does not cover.
+The *withheld set* consists of the free devices that steering publishes without topology. For each NUMA node
+with such devices, there must be another with true topology and at least as many free devices, exclusive CPUs
+and bytes of every kind. Any pod that fits the first then fits the second. The other policies may admit a pod
+on several NUMA nodes, which this comparison does not cover.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from numaplace.core.topology_manager.options import PolicyName
 def right_for_any(
     node: KubeletModel, state: ManagersState, tables: PreferredMasks, withheld: Withheld
 ) -> bool:
+    """Return whether withholding this topology is certain to harm no request."""
     if node.policy != PolicyName.SINGLE_NUMA_NODE:
         return False
     nodes = node.topology.nodes

@@ -13,16 +13,18 @@ from numaplace.core.model.podresources import ContainerUse, ids_by_resource
 from numaplace.core.state.snapshot import Snapshot
 
 Kind = AbstractSet[tuple[ResourceName, int]]
-"""What a unit of admission requests: (resource, amount)."""
+"""The pairs of resource and amount that one container requests, or one pod under the scope ``pod``."""
 
 
 def held_by_others(
     snapshot: Snapshot, known: AbstractSet[Kind], scope: Scope
 ) -> Mapping[tuple[ResourceName, int], int]:
-    """Return by resource and NUMA node what units hold that are none of the ``known`` ones.
+    """Return the amounts, by resource and NUMA node, of the containers that match no ``known`` request.
 
-    A container that does not have all yet is one, too: so what they hold takes from what there is beside the
-    slots, but is no slot less. What is of several nodes counts on each.
+    Under the scope ``pod``, whole pods are compared instead. A container that is still being admitted has
+    only a part of its resources, so it matches no request either. Its amounts then reduce the capacity for
+    known requests (the *slots* of ``interchangeable``), instead of counting as an occupied slot. An
+    allocation that spans several NUMA nodes counts on each.
     """
     found: Counter[tuple[ResourceName, int]] = Counter()
     for pod in snapshot.pods:

@@ -1,13 +1,15 @@
 """Infers which devices the container under admission holds during Allocate, and which it may still request.
 
-Allocate does not name the container. It holds the granted devices, and perhaps those of an earlier call for
-the same pod (``core.state.admission``). A withheld set must be safe for each of these possibilities.
+Allocate does not name the container. The container holds the devices of this call (the *grant*), and perhaps
+those of an earlier call for the same pod (``core.state.admission``). The *withheld set*, that is, the free
+devices that steering publishes without topology, must be safe for each of these possibilities.
 
 The container's NUMA affinity is already fixed, and its other devices are allocated right after the response.
 So those NUMA nodes keep their true topology for the resources that it may still request.
 
-The container after an init container is admitted only where the devices and CPUs that it reuses are
-(``generateDeviceTopologyHints``, ``generateCPUTopologyHints``). Its resources keep their topology there, too.
+A container that follows an init container is admitted only on the NUMA nodes of the devices and CPUs that it
+reuses (``generateDeviceTopologyHints``, ``generateCPUTopologyHints``). So its resources keep their topology
+there, too.
 """
 
 from __future__ import annotations
@@ -32,9 +34,10 @@ from numaplace.core.steering.guess.next_states import next_states
 
 @dataclass(frozen=True)
 class PossibleHoldings:
-    """Devices that the container under admission may hold by now, counted by resource and mask.
+    """Devices that the container under admission may hold by now, counted by resource and NUMA mask.
 
-    ``mask`` is that of all their NUMA nodes.
+    ``mask`` is the union of their NUMA nodes. A ``unit`` below is the request of one container, or of one pod
+    under the scope ``pod`` (``Request.units``).
     """
 
     devices: Mapping[ResourceName, Mapping[int, int]]
@@ -45,22 +48,22 @@ class PossibleHoldings:
         return {resource: sum(counts.values()) for resource, counts in self.devices.items()}
 
     def may_be(self, unit: Request) -> bool:
-        """Return whether a unit of this request can hold just that while it is admitted."""
+        """Return whether the unit requests exactly these amounts, and so may be under admission."""
         total = unit.total
         return all(total.get(resource, 0) == count for resource, count in self.held.items())
 
     def may_be_handed_on_to(self, unit: Request) -> bool:
-        """Return whether a unit of this request has use for what an init container of another has held."""
+        """Return whether the unit could reuse these devices after an init container that holds them."""
         return any(unit.total.get(resource, 0) for resource in self.devices)
 
 
 def possible_holdings(
     snapshot: Snapshot, able: Iterable[PodUse], resource: ResourceName, ids: Iterable[DeviceId]
 ) -> tuple[PossibleHoldings, ...]:
-    """Return what may be held after a grant that the snapshot counts, likeliest first; always one or more.
+    """Return the possible holdings after a grant of ``ids``, likeliest first. There is at least one.
 
-    ``able`` are the pods that can have requested the resource (``AdmissionLog.admission_for``), as
-    listed before.
+    The snapshot must already count the grant. ``able`` are the pods that may have requested the resource
+    (``AdmissionLog.admission_for``), as they were listed before the grant.
     """
     granted = {resource: _by_mask(snapshot, resource, frozenset(ids))}
     mask = 0
@@ -76,7 +79,7 @@ def possible_holdings(
 
 
 def _begun(pod: PodUse, resource: ResourceName) -> ContainerUse | None:
-    """Return the pod's last container that holds something, if it can be the one that just got more."""
+    """Return the pod's last container with any resources, if the grant may be for that container."""
     last = last_touched(pod)
     if last < 0 or is_done(pod.containers[last]) or has_resource(pod.containers[last], resource):
         return None
@@ -102,9 +105,9 @@ def states_to_come(
 ) -> tuple[ManagersState, ...]:
     """Return the states that the next admission may find, the likeliest first.
 
-    ``state`` counts the grant. Where the container is of no known request, what it still takes is unknown,
-    and so is what is left on its nodes (``ManagersState.unsettled``); on all nodes if its own are not known.
-    The last ones are those where the admission fails and all is given back.
+    ``state`` must already count the grant. If the container matches no known request, we do not know what
+    else it will take. Its NUMA nodes are then marked as ``ManagersState.unsettled``, or all NUMA nodes if its
+    own are unknown. The last states are those in which the admission fails, and its devices are released.
     """
     states: list[ManagersState] = []
     for holdings in found:
@@ -148,11 +151,14 @@ def kept_nodes(
     certain: bool,
     later: Mapping[ResourceName, int] | None = None,
 ) -> dict[ResourceName, int]:
-    """Return the NUMA nodes that keep true topology for resources that the pod may still request.
+    """Return, by resource, the NUMA nodes that must keep their topology because the pod may still need them.
 
-    ``requests`` are those that may be under admission; ``certain``: there are no others. If not, whatever is
-    not withheld now (``withheld``) keeps topology on the container's nodes: with what is, it has been given
-    its affinity. ``later`` is what takes over from it (``Attribution.later``); ``None``: any unit may.
+    ``requests`` are those that may be under admission. ``certain`` says that there are no others. If there
+    may be others, each resource that the container does not hold yet keeps its topology on the container's
+    NUMA nodes, except where it is already ``withheld``: the container's affinity was computed without those.
+
+    ``later`` has the limits of the containers that would reuse these devices if this is an init container
+    (``Attribution.later``). If it is ``None``, any of the ``requests`` may follow.
     """
     kept: dict[ResourceName, int] = {}
     units = [unit for request in requests for unit in request.units(node.scope)]
@@ -198,9 +204,10 @@ def _handed_on(holdings: PossibleHoldings, units: Sequence[Request]) -> set[Reso
 def may_have_more_containers(node: KubeletModel, able: Iterable[PodUse]) -> bool:
     """Return whether the pod's affinity may be in use for longer than this container's admission.
 
-    Under scope ``pod`` it was fixed for all containers at once: until they have their devices, nothing that
-    they may get must lose its topology. Init containers are not listed, and hand theirs on. ``able`` are the
-    pods that may have sent the request; without one it is not known.
+    Under the scope ``pod``, one affinity is fixed for all containers. Until they all have their devices, no
+    device that they may get must lose its topology. Init containers are not listed, but later containers
+    reuse their devices. ``able`` are the pods that may have caused the call. If there are none, the pod is
+    unknown, and may have more containers.
     """
     entries = tuple(able)
     return node.scope is Scope.POD and (not entries or any(len(pod.containers) > 1 for pod in entries))

@@ -1,11 +1,14 @@
 """Determines whether requests are interchangeable, so that placement cannot affect which pods are admitted.
 
-With a single request, each NUMA node has a number of slots, and a pod takes one wherever it goes. That fails
-if a pod or a device spans NUMA nodes.
+With a single request, each NUMA node has a number of *slots*, each of which holds one pod, and a pod takes
+one slot wherever it goes. That is not true if a pod or a device spans NUMA nodes.
 
 With several requests, a small pod on an empty NUMA node may take a large pod's slot, and looking one pod
 ahead does not prevent such rejections. Requests are interchangeable only if they all need the same amount of
 one resource, and no other resource runs out first in any mix. That resource then counts the slots.
+
+A *unit* is the part of a request that gets one decision of the Topology Manager: a container, or the whole
+pod under the scope ``pod``.
 """
 
 from __future__ import annotations
@@ -27,17 +30,18 @@ from numaplace.core.steering.guess.held_by_others import held_by_others
 from numaplace.core.topology_manager.options import PolicyName
 
 Counts = Mapping[ResourceName, int]
-"""Devices, whole CPUs and bytes, of what a manager counts by NUMA node; all above 0."""
+"""The positive amounts of devices, whole CPUs and bytes that the kubelet's managers track by NUMA node."""
 
 
 @dataclass(frozen=True, slots=True)
 class _PodRequest:
-    """A known request: its units of admission (``Request.units``), and what each needs."""
+    """A known request, and the amounts that each of its units needs."""
 
     request: Request
     units: tuple[Counts, ...]
 
     def split(self, resource: ResourceName) -> tuple[list[Counts], Counts]:
+        """Return the units that request the resource, and the sum of all other units."""
         rest: Counter[ResourceName] = Counter()
         for unit in self.units:
             if resource not in unit:
@@ -59,10 +63,11 @@ class InterchangeableRequests:
         self._of_others: Mapping[tuple[ResourceName, int], int] | None = None
 
     def clash(self, units: Sequence[Request]) -> tuple[Request, Request] | None:
-        """Return two requests that are not as good as one, of those that compete with ``units``; else None.
+        """Return two competing requests that are not interchangeable, or ``None`` if all are.
 
-        ``units`` hang together by their resources. A request competes if it names any of them, CPUs too,
-        or what a competing one names: a pod that finds no CPUs on a node takes devices of another.
+        ``units`` are connected by shared resources. A request competes with them if it needs any of their
+        resources, including CPUs, or a resource of another competing request. CPUs matter because a pod that
+        finds none on one NUMA node takes the devices of another.
         """
         ours = {name for unit in units for name in self._counts(unit)}
         pods = self._competing(ours)
@@ -99,7 +104,7 @@ class InterchangeableRequests:
         return counts
 
     def _takes_one_slot(self, unit: Counts) -> bool:
-        """Return whether a unit takes room for just one more of its kind, wherever it goes."""
+        """Return whether the unit takes exactly one slot, wherever it is placed."""
         if sum(unit.values()) == 1:
             return True
         if not all(map(self._is_by_node, unit)):
@@ -111,6 +116,7 @@ class InterchangeableRequests:
         return fits or self._node.policy == PolicyName.SINGLE_NUMA_NODE
 
     def _is_slot(self, resource: ResourceName, pods: Sequence[_PodRequest]) -> bool:
+        """Return whether all pods need the same amount of the resource, and no other runs out first."""
         size = self._common_size(resource, pods)
         if not size:
             return False
@@ -157,7 +163,7 @@ class InterchangeableRequests:
         return any(len(nodes) > 1 for nodes in cpu.topology.numa_in_socket.values())
 
     def _leaves_a_split_pod(self, resource: ResourceName, size: int, slots: Mapping[int, int]) -> bool:
-        """Return whether what no slot uses is enough for a pod, which best-effort would admit."""
+        """Return whether the remainders beyond the slots add up to one more pod, which best-effort admits."""
         if self._node.policy != PolicyName.BEST_EFFORT:
             return False
         return sum(self._all(resource, node) - number * size for node, number in slots.items()) >= size
@@ -184,7 +190,7 @@ class InterchangeableRequests:
         return allocatable - allocated
 
     def _on_one_node(self, pod: _PodRequest) -> int:
-        """Return how many pods of the request the roomiest NUMA node holds when it is empty."""
+        """Return the most pods of this request that one empty NUMA node holds."""
         total: Counter[ResourceName] = Counter()
         for unit in pod.units:
             total.update(unit)

@@ -14,7 +14,7 @@ from numaplace.core.prediction.pod_request import managed_part, request_of
 from numaplace.core.prediction.request import Request, seen_requests
 
 REMEMBERED_REQUESTS = 50
-"""Distinct requests that ``LearnedRequests`` keeps, those seen last: old mixes of workloads should fade."""
+"""``LearnedRequests`` keeps this many of the most recent requests, so that old workloads are forgotten."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,9 +32,11 @@ class LearnedRequests:
         specs: Mapping[PodKey, Pod],
         node: KubeletModel,
     ) -> LearnedRequests:
-        """Note the pods of ``specs``, and the ``settled`` ones of the List: others show a part only.
+        """Return a copy that has learned the requests of new pods.
 
-        Where a pod's spec is known, it counts; a pod may have it before it is in any List.
+        A pod's spec is used if it is known, which can be before the pod is in any PodResources List.
+        Otherwise its entry in ``pods`` is used, but only once the pod is ``settled``: during admission, the
+        entry shows only a part of the request.
         """
         present = specs.keys() | settled
         new = present - self._noted

@@ -1,7 +1,7 @@
 """Predicts the node's possible states after the container under admission has all its resources.
 
-The kubelet allocates devices first, then exclusive CPUs, then memory. A set that is published during Allocate
-applies to the next admission, so it must be safe for the state after these steps.
+The kubelet allocates devices first, then exclusive CPUs, then memory. Topology that steering publishes during
+Allocate applies to the next admission, so it must be safe for the state after these steps.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ def next_states(
     mask: int,
     requests: Sequence[Request],
 ) -> tuple[ManagersState, ...]:
-    """Return the states in which the container under admission may have all that it requests.
+    """Return the possible states once the container under admission has all that it requests.
 
-    ``held`` are the devices that it has by now, counted as allocated in ``state`` already; ``mask`` are their
-    NUMA nodes. Each known request for just as many of them gives a state; the last one returned is
-    ``state`` itself, should the admission fail after all. Without such a request nothing is returned: what
-    comes is unknown (``ManagersState.unsettled``).
+    ``held`` counts the devices that it has so far, which ``state`` already includes. ``mask`` has their NUMA
+    nodes. Each known request with exactly these device counts gives one state. ``state`` itself comes last,
+    in case the admission fails. If no request matches, the result is empty, because the container's further
+    needs are unknown (``ManagersState.unsettled``).
     """
     if node.cpu is None or node.memory is None:
         return ()

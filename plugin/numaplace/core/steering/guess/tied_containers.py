@@ -1,4 +1,8 @@
-"""Init containers that rule out guessing: they place their pod's devices, or keep resources unseen."""
+"""Finds the init containers that make steering without the gate unsafe.
+
+Such a container either determines the NUMA nodes of its pod's devices, or keeps resources that PodResources
+does not show.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +22,12 @@ from numaplace.core.state.snapshot import Snapshot
 
 
 def tied_in(specs: Mapping[PodKey, Pod], node: KubeletModel) -> StateUnknown | None:
-    """Return why nothing is predicted, if init containers place the devices of pods like one of these.
+    """Return a reason not to predict, if an init container determines where a pod's devices must be.
 
-    One that requests none of our resources is placed without a call to us, and a later container is admitted
-    only where the exclusive CPUs and devices are that it takes over (CPU manager, generateCPUTopologyHints;
-    device manager, generateDeviceTopologyHints). If their topology is withheld there, it is rejected.
+    An init container that requests no steerable resource is placed without a call to numaplace. A later
+    container is admitted only on the NUMA nodes of the exclusive CPUs and devices that it reuses (the CPU
+    manager's ``generateCPUTopologyHints``, the device manager's ``generateDeviceTopologyHints``). If steering
+    has withheld the topology of its devices there, the pod is rejected.
     """
     if node.scope is Scope.POD:
         return None
@@ -46,7 +51,7 @@ def tied_in(specs: Mapping[PodKey, Pod], node: KubeletModel) -> StateUnknown | N
 def kept_in(
     snapshot: Snapshot, specs: Specs, node: KubeletModel, *, admitting: Collection[PodKey]
 ) -> StateUnknown | None:
-    """Return why nothing is predicted, if a pod with a known spec holds more than is listed."""
+    """Return a reason not to predict, if a pod's spec shows that it holds more than PodResources lists."""
     for pod in snapshot.pods:
         spec = None if pod.key in admitting else specs.pods.get(pod.key)
         if spec is None or not any(one.kind is ContainerKind.INIT for one in spec.init_containers):

@@ -1,4 +1,8 @@
-"""The two moments at which guessing decides: while no pod is under admission, and during Allocate."""
+"""The two moments at which steering without the gate decides: between admissions, and during Allocate.
+
+Each decision chooses the *withheld set*: the free devices that are published without topology, so that the
+kubelet prefers other NUMA nodes. A *grant* is the devices of one Allocate call.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,7 @@ from numaplace.core.steering.known_state import known_state, unlisted_in
 
 @dataclass(frozen=True, slots=True)
 class GrantSeen:
-    """The devices of an Allocate call, and their container according to a List sent since that call."""
+    """The devices of an Allocate call, and their container according to a later PodResources List."""
 
     resource: ResourceName
     ids: frozenset[DeviceId]
@@ -39,7 +43,11 @@ class GrantSeen:
 
 @dataclass(frozen=True, slots=True)
 class RequestsInForce:
-    """The requests that may arrive; ``certain`` if no others can. ``source``: declared, seen or none."""
+    """The requests that may arrive.
+
+    ``certain`` says that no others can. ``source`` says where they come from: ``declared``, ``seen`` or
+    ``none``.
+    """
 
     requests: tuple[Request, ...] = ()
     source: str = "none"
@@ -101,13 +109,14 @@ def decision_on_allocate(
     states = states_to_come(node, state, found, requests=own)
     certain = requests.certain or spec is not None
     if not certain and node.refuses:
-        # It may be of another request, and take more.
+        # The container may have an unknown request, and take more from its NUMA nodes.
         nodes = union_of(one.mask or node.topology.mask for one in found)
         states = tuple(replace(one, unsettled=one.unsettled | nodes) for one in states)
     kept = kept_nodes(
         node, found, requests=own, withheld=withheld, certain=certain, later=grant.attribution.later
     )
-    # What is in force comes first: the next list may be sent before the kubelet has taken over the last one.
+    # Prefer the current set, because the next device list may be sent before the kubelet has applied the
+    # last.
     decision = choose(
         node,
         states,
@@ -121,7 +130,7 @@ def decision_on_allocate(
 
 
 def possible_holdings_of(snapshot: Snapshot, grant: GrantSeen) -> tuple[PossibleHoldings, ...]:
-    """Return what the container under admission may hold; one only where its spec shows it."""
+    """Return the possible holdings of the container under admission; just one if specs identify it."""
     pod, container = grant.attribution.admission.pod, grant.attribution.container
     found = possible_holdings(snapshot, grant.attribution.admission.able, grant.resource, grant.ids)
     if pod is None or container is None:
