@@ -30,6 +30,11 @@ The queue has three responses to a surprise, from the mildest to the strongest:
 - ``_drop_steps``: the order is in doubt from some place on, because a bound pod is deleted, or because a pod
   without a plan may overtake the unbound pods. The pods from there on get the true topology.
 - ``_interrupt``: the kubelet's next pod is in doubt. All expected pods get the true topology.
+
+The package's docstring defines *turn*, *plan*, *step*, *grant*, *shape* and *expected*. In short, a pod's
+turn lasts from the response to the gate until its admission. Its plan has a step for each decision of the
+Topology Manager, with the topology to withhold and the Allocate calls (grants) that end the step. Pods of one
+shape have equal requests, and the expected pods are those that have a place in the order.
 """
 
 from __future__ import annotations
@@ -62,7 +67,7 @@ from numaplace.core.steering.turn import Grant, Step, Turn, same_shape
 
 MAX_WAITING, MAX_WAITING_PER_NAMESPACE, MAX_EXPECTED, MAX_NAMESPACES = 256, 128, 512, 1024
 UNUSED_SECONDS = 300.0
-"""A namespace's unused turns are forgotten so long after the last one."""
+"""An *unused* turn is one whose pod was not bound. A namespace's count expires this long after the last."""
 
 NO_PREDICTION = Refusal(Reason.STATE_UNKNOWN, what="no prediction in time")
 OUT_OF_TIME = Refusal(Reason.OUT_OF_TIME)
@@ -140,13 +145,16 @@ class _Change:
         for pod in {one.pod.namespace: one.pod for one in overdue if one.phase is Phase.ALLOWED}.values():
             self._note_unused(pod)
         if self.queue.steps and not self.queue.unbound and self.queue.state_after:
-            # While a bound pod's step is ahead, these pods can still be planned after their bindings.
-            # At their deadline, that step may be over.
+            # While an earlier, bound pod still has a step to come, these pods can be allowed now and planned
+            # after their bindings. By their deadline, that step may be over.
             for entry in self.queue.near_deadline(now):
                 self._allow_unplanned(entry, OUT_OF_TIME)
 
     def allow_trial_pods(self) -> None:
-        """Allow one pod of each namespace that gets no turns, at a moment when it can disturb no step."""
+        """Allow one trial pod of each namespace whose turns are suspended (``UnusedTurns``).
+
+        That happens only while no step is pending, so that the pod cannot disturb one.
+        """
         if self.queue.steps:
             return
         for entry in self.queue.waiting:
@@ -180,13 +188,14 @@ class _Change:
         """Choose the topology to withhold for the kubelet's next decision."""
         queue = self.queue
         if steps := queue.steps:
-            # After its last preference, the kubelet can apply the next list on its way to Allocate.
+            # Once the step's last GetPreferredAllocation is done, the kubelet can already apply the next
+            # step's device list on its way to Allocate.
             _, step = steps[1] if steps[1:] and queue.decided is steps[0].step else steps[0]
-            # The sets of resources that the step does not request stay: that saves lists.
+            # Resources that the step does not request stay as published, which saves device list updates.
             kept = {name: mask for name, mask in queue.withheld.items() if name not in dict(step.grants)}
             self.queue = replace(queue, withheld={**kept, **step.decision.withheld})
             return
-        # If another plan is about to replace the set, the true topology in between would only cost a list.
+        # If another plan is about to follow, restoring the true topology would only cost an update.
         plan_follows = queue.state_after and any(queue.gets_turn(one.pod, self.now) for one in queue.waiting)
         if not plan_follows:
             self.queue = replace(queue, withheld={})
@@ -228,8 +237,8 @@ class _Change:
             if denial := event.denials.get(entry.pod.uid):
                 self._deny(entry, Turn(), denial)
             elif not self.queue.expected:
-                # Only one pod, because its admission can make the state known. For example, the kubelet's
-                # checkpoint names the devices of ended pods until the next allocation.
+                # Allow only one pod, because its admission can make the state known. For example, the
+                # kubelet's checkpoint names the devices of ended pods until the next allocation.
                 self._allow_unplanned(entry, event.why)
 
     def _planned(self, event: m.Planned) -> None:
@@ -324,7 +333,7 @@ class _Change:
     def _watched(self, event: m.Watched) -> None:
         # A pod whose turn has ended, such as an overdue one, is not expected a second time.
         unannounced = [pod for pod in event.unannounced if pod.uid not in self.queue.history.ended]
-        # First, because a pod without a turn may be ahead of the pods that were bound at the same time.
+        # These come first: a pod without a turn may be ahead of pods that were bound at the same time.
         for pod in unannounced:
             if (entry := self.queue.find(pod)) and entry.phase < Phase.ALLOWED:
                 self._allow_unplanned(entry, OUT_OF_TIME)  # The API server has not waited for the gate.
@@ -380,7 +389,7 @@ class _Change:
             self._stop_planning(Stopped.RESOURCES_FREED)
         if event.holders - before - {one.pod.key for one in expected}:
             self._interrupt(_UNANNOUNCED)
-        # The List must have these pods, unless they have ended or were rejected.
+        # The List must include these pods, unless they have ended or were rejected.
         due = {
             one.pod.key for one in expected if one.phase is Phase.LISTED or one.is_allocated(event.taken_at)
         }
@@ -396,18 +405,19 @@ class _Change:
                 self._admitted(entry, event.admitted[pod.key])
 
     def _admitted(self, entry: Entry, masks: Sequence[int]) -> None:
-        """End the turn with the first plan of the pod's shape that has its NUMA nodes."""
+        """End the pod's turn. It takes the first plan of its shape that matches its actual NUMA nodes."""
         pod = entry.pod
         if entry.plan is None:
             self._stop_planning(Stopped.NOT_PREDICTED)
         else:
-            # Plans behind another shape are for pods that were bound later.
+            # Consider only the first run of this shape. Later plans are for pods that were bound later.
             runs = groupby(self.queue.expected, lambda one: bool(one.plan) and same_shape(one.pod, pod))
             run = next(list(run) for same, run in runs if same)
             done = [one for one in run if one.plan and not one.plan.steps] or run[:1]
             taken = next((one for one in done if _is_as_planned(one, masks)), None)
             if taken is not None and taken.plan and taken.plan.steps:
-                return  # A List does not show whether the pod has its markers.
+                # The plan has calls to come, and a List does not show whether the pod has its markers.
+                return
             entry = self._swap(entry, taken or run[0])
             if taken is None:
                 self._interrupt(_OFF_PLAN)
@@ -445,7 +455,7 @@ class _Change:
         if len(self.queue.expected) >= MAX_EXPECTED:
             return
         if state is not None and self.queue.steps and by_gate:
-            # A step is ahead of all these pods, so they can be planned after their bindings.
+            # An earlier step precedes all these pods, so there is time to plan them after their bindings.
             self._plan_on(overtaken[0].before if overtaken else state)
             for one in self.queue.unbound:
                 if one.plan is not None:
@@ -519,7 +529,7 @@ class _Change:
         self.queue = replace(self.queue, waiting=tuple(waiting), expected=tuple(expected))
 
     def _swap(self, entry: Entry, other: Entry) -> Entry:
-        """Exchange the places and plans of two planned pods of one shape; return the first as it is then."""
+        """Exchange the places and plans of two planned pods of one shape. Return ``entry`` as updated."""
         if entry is other or not (entry.plan and other.plan and same_shape(entry.pod, other.pod)):
             return entry
         moved = replace(entry, plan=other.plan, interrupted=other.interrupted)

@@ -1,4 +1,7 @@
-"""Records of the pods that have left the queue, because the kubelet can still admit or reject them."""
+"""Records of the pods that have left the queue, because the kubelet can still admit or reject them.
+
+A pod's *turn* is its time in the queue, from the response to the gate until its admission.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +19,12 @@ _V = TypeVar("_V")
 
 MAX_RECORDS = 1024
 LATE_SECONDS = 60.0
-"""A bound pod that is overdue may still be admitted for so long."""
+"""The kubelet may still admit a bound pod for this long after it became overdue."""
 
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """Each mapping keeps its newest ``MAX_RECORDS`` keys."""
+    """The records of recent pods. Each mapping keeps its newest ``MAX_RECORDS`` keys."""
 
     ended: Mapping[PodUid, float] = field(default_factory=dict)
     """The bound pods whose turns have ended, and until when the kubelet may still admit each of them."""

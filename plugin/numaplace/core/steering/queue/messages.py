@@ -1,4 +1,9 @@
-"""The events that ``advance`` takes, and the effects that it returns."""
+"""The events that ``advance`` takes, and the effects that it returns.
+
+The package's docstring defines the terms. In short, a pod's *turn* lasts from the response to the gate until
+its admission, a *step* is one decision of the Topology Manager, a *grant* is one Allocate call, and a *List*
+is a response of the kubelet's PodResources API.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,10 @@ Denial = tuple[str, str]
 
 
 class Verdict(NamedTuple):
-    """The pod is allowed unless it has a ``denial``. ``busy``: no turn could start in time."""
+    """The response to the gate. The pod is allowed unless it has a ``denial``.
+
+    ``busy`` says that no turn could start in time.
+    """
 
     turn: Turn
     denial: Denial | None = None
@@ -85,7 +93,10 @@ Effect = Respond | ReportEnd | ReportGrant | Task
 
 
 class Requested(NamedTuple):
-    """The gate needs a response by ``until``. ``watching``: the API server reports the node's bindings."""
+    """The gate needs a response by ``until``.
+
+    ``watching`` says that the node's bindings are being watched.
+    """
 
     pod: Pod
     until: float
@@ -116,7 +127,7 @@ class Watched(NamedTuple):
     unannounced: Sequence[Pod] = ()
     """The pods that are bound and not admitted, although the queue does not have them as allowed."""
     ordered: bool = True
-    """No binding is missing or out of order."""
+    """Whether the watch has seen all bindings, and in their order."""
 
 
 # Events from the kubelet.
@@ -160,7 +171,10 @@ class StateRead(NamedTuple):
 
 
 class StateUnavailable(NamedTuple):
-    """``ReadState`` has failed. A strict ``placement.policy`` needs no state for its ``denials``."""
+    """``ReadState`` has failed.
+
+    ``denials`` are those of a strict ``placement.policy``, which need no state.
+    """
 
     why: Refusal
     denials: Mapping[PodUid, Denial]

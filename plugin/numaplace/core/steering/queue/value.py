@@ -1,4 +1,9 @@
-"""The state of the queue of turns, and its queries. The package's docstring has the terms.
+"""The state of the queue of turns, and its queries.
+
+The package's docstring defines the terms. In short, a pod's *turn* lasts from the response to the gate until
+its admission. Its *plan* has a *step* for each decision of the Topology Manager, with the topology to
+withhold and the Allocate calls (*grants*) that end the step. Pods of one *shape* have equal requests and
+annotations. A *List* is a response of the kubelet's PodResources API.
 
 Times are seconds of one monotonic clock.
 """
@@ -22,12 +27,12 @@ from numaplace.core.steering.queue.history import History
 from numaplace.core.steering.turn import Grant, Step, Turn, same_shape
 
 MAX_UNUSED_TURNS = 2
-"""After so many in a row, a namespace gets no turns until one of its pods is bound to the node."""
+"""After this many turns in a row whose pods were not bound, a namespace gets no turns (``UnusedTurns``)."""
 
 ADMISSIONS_SHARE = 0.5
-"""A request waits for the admissions of earlier pods for at most this part of its time."""
+"""A request waits for the admissions of earlier pods for at most this fraction of its time limit."""
 BINDINGS_SHARE = 0.8
-"""After this part of its time, a request that waits for the bindings of other shapes is near its deadline."""
+"""After this fraction of its time limit, a request that waits for other shapes is near its deadline."""
 LOOKUP_SHARE = 1 / 15
 """After this part of ``arrival_seconds``, and then at doubling intervals, an unbound pod is looked up."""
 
@@ -114,7 +119,7 @@ class Entry:
     """False for a pod that was first seen when it was bound."""
 
     def after(self, share: float) -> float:
-        """Return when this part of the request's time has passed."""
+        """Return the time at which this fraction of the request's time limit has passed."""
         return self.since + share * (self.until - self.since)
 
     def is_allocated(self, before: float = inf) -> bool:
@@ -143,7 +148,10 @@ class ReadState:
 
 
 class MakePlan(NamedTuple):
-    """Plan a pod, which may meet the ``stale`` topology of earlier pods. Ends with ``Planned``."""
+    """Plan a pod.
+
+    ``stale`` is topology that may still be withheld for earlier pods. Ends with ``Planned``.
+    """
 
     entry: Entry
     state: ManagersState
@@ -176,7 +184,7 @@ class UnusedTurns:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Timing:
-    """The time for a pod to be bound, and then to be admitted; and the pauses between Lists."""
+    """The time limits for a pod to be bound and then to be admitted, and the pauses between Lists."""
 
     arrival_seconds: float
     admission_seconds: float
@@ -208,7 +216,7 @@ class Queue:
 
     # The kubelet's admissions.
     withheld: Withheld = field(default_factory=dict)
-    """The topology to withhold now. The shell publishes it after each event."""
+    """The topology to withhold now. The daemon publishes it after each event."""
     decided: Step | None = None
     """The step whose last devices the kubelet has chosen, so that it no longer needs its topology."""
     progress_at: float = -inf
@@ -223,7 +231,7 @@ class Queue:
 
     # The API server.
     watching: bool = False
-    """Whether it reports bindings. Otherwise only a List shows that a pod is bound."""
+    """Whether the API server's watch reports bindings. Otherwise only a List shows that a pod is bound."""
     looking_up: bool = False
     looked_up_at: float = -inf
 
@@ -239,7 +247,7 @@ class Queue:
 
     @cached_property
     def unbound(self) -> tuple[Entry, ...]:
-        """The last of the expected pods. While ``state_after`` is known, they have one shape."""
+        """The expected pods that are not bound yet. While ``state_after`` is known, they have one shape."""
         return tuple(one for one in self.expected if one.phase < Phase.BOUND)
 
     @cached_property
@@ -281,7 +289,7 @@ class Queue:
         if entry.wait is Wait.TOPOLOGY:
             return bool(self.steps) and now < entry.after(ADMISSIONS_SHARE)
         if entry.wait is Wait.CAPACITY and self.listed_at >= entry.since:
-            # A List since the request has shown which pods have ended, so only unbound pods may give way.
+            # A List since the request has shown which pods ended, so only an unbound pod can still free room.
             return bool(self.unbound)
         return entry.wait is not None and bool(self.expected)
 
@@ -289,13 +297,15 @@ class Queue:
         """Return the waiting pod whose place in the order is certain, or else a bound pod without a plan."""
         if self.expected and self.state_after is None:
             first = next((one for one in self.expected if one.plan is None), None)
-            # The kubelet must still be busy with an earlier step, which publishes this pod's topology.
+            # The kubelet must still be busy with an earlier step, whose Allocate publishes this pod's
+            # topology.
             return first if first and first.phase is Phase.BOUND and self.state and self.steps else None
         waiting = [one for one in self.waiting if self.gets_turn(one.pod, now)]
         waiting.sort(key=lambda one: (self.unused_turns(one.pod, now), one.deprioritized))
         candidates: Iterator[Entry] = iter(waiting[:1])
         if self.unbound:
-            # A pod that came after its shape had begun does not overtake other shapes.
+            # Pods of the unbound pods' shape may overtake other shapes, but only if they arrived before
+            # planning for that shape began.
             early = (one for one in waiting if one is waiting[0] or one.since <= self.shape_since)
             candidates = (one for one in early if same_shape(one.pod, self.unbound[0].pod))
         return next((one for one in candidates if not self.is_blocked(one, now)), None)
@@ -307,12 +317,18 @@ class Queue:
         return [] if all(same_shape(one.pod, found[0].pod) for one in found) else found
 
     def holds_allocate(self, grant: Grant, now: float) -> bool:
-        """Return whether the call ends the last step, behind which further pods are about to be planned."""
+        """Return whether to delay the response to this Allocate call.
+
+        That is so if the call ends the last step, and further pods are about to be planned behind it.
+        """
         is_last = len(self.steps) == 1 and self.completes_step(grant) and self.state is not None
         return is_last and (self.state_after is None or bool(self.near_deadline(now)))
 
     def overdue_at(self, entry: Entry) -> float:
-        """Return when an expected pod is given up. In the kubelet's backlog, time runs from its progress."""
+        """Return when to give up on an expected pod.
+
+        Each sign of progress by the kubelet restarts its time.
+        """
         since = max(entry.since, self.progress_at)
         if entry.phase is Phase.ALLOWED and self.watching:
             # A stream of other pods must not keep an unused turn open.
@@ -330,7 +346,10 @@ class Queue:
 
     @property
     def poll_at(self) -> float:
-        """When the next List is due. The kubelet limits their rate, so only a request speeds them up."""
+        """When the next List is due.
+
+        The kubelet limits their rate, so they are quick only while a pod waits.
+        """
         if self.polling or not self.expected:
             return inf
         quick, slow = self.timing.quick_poll_seconds, self.timing.slow_poll_seconds
