@@ -1,4 +1,4 @@
-"""Puts the gate together and runs it."""
+"""Assembles the gate, which is the admission webhook for pods' bindings, and runs it."""
 
 from __future__ import annotations
 
@@ -36,15 +36,19 @@ from numaplace.util.trouble_log import TroubleLog
 T = TypeVar("T")
 
 _DENIAL_REASONS = (Verdict.REJECT, Verdict.SPLIT, Verdict.UNAVAILABLE, Verdict.BUSY)
-"""The series of ``busy`` stays at 0, for existing queries."""
+"""Bindings are never denied as ``busy``. Its metric series stays at 0, so that existing queries work."""
 
 _WATCH_TIMES = WatchTimes(longest_pause=5.0, not_permitted_pause=10.0, rests=False)
-"""Shorter than a daemon's: there are few replicas, and each binding depends on these watches."""
+"""The pauses are shorter than a daemon's: there are few replicas, and each binding needs these watches."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """The flags of ``numaplace gate``. After SIGTERM it serves ``drain_seconds`` more, as endpoints lag."""
+    """The flags of ``numaplace gate``.
+
+    After SIGTERM, the gate serves for another ``drain_seconds``, because the Service's endpoints are updated
+    late.
+    """
 
     namespace: str
     daemon_selector: str
@@ -146,7 +150,8 @@ class Gate:
             return self._problems.get(Problem.CERTIFICATE, "no valid certificate yet")
         if not self._daemons.listed:
             return self._problems.get(Problem.DAEMONS, "daemons not listed yet")
-        # A new replica must not release waiting pods. But without that permission, it does its other work.
+        # Without the namespaces' labels, a new replica would release pods that wait for alignment. But if it
+        # cannot list namespaces at all, it becomes ready and does its other work.
         has_tried = self._namespaces.listed or Problem.NAMESPACES in self._problems
         return "" if has_tried else "namespaces not listed yet"
 

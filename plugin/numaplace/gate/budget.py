@@ -1,4 +1,4 @@
-"""Limits what the reviews in flight hold, so that one namespace cannot use up a replica."""
+"""Limits the resources that admission reviews in flight use, so that no namespace can exhaust a replica."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 
 class Budget:
-    """An amount that namespaces share."""
+    """A total amount that all namespaces share, with a lower limit for each namespace."""
 
     def __init__(self, most: int, *, most_of_namespace: int) -> None:
         self._most, self._most_of_namespace = most, most_of_namespace

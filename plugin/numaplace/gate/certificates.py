@@ -121,7 +121,8 @@ class SecretCertificate:
         """Raise ``PeerError`` (409 if another replica was faster) or ``ValueError``."""
         # Bindings come first, so that they do not depend on the permission for the mutating configuration.
         configuration, pair, bundle = await self._read(self._validating)
-        # API servers learn of a new bundle a moment later: serve the previous certificate for one more round.
+        # API servers learn of a new bundle a moment later, so serve the previous certificate until the next
+        # refresh.
         if _has_bundle(configuration, bundle) or self.current is None or self.current.pem not in bundle:
             self.current = pair
         await self._publish(self._validating, configuration, bundle=bundle)
@@ -131,7 +132,8 @@ class SecretCertificate:
 
     async def _read(self, path: str) -> tuple[dict[str, Any], KeyPair, bytes]:
         """Return a webhook configuration, and the Secret's key pair and bundle."""
-        # Read first: its resourceVersion then keeps an older bundle from replacing a newer one.
+        # Read the configuration before the Secret. Its resourceVersion then keeps an older bundle from
+        # replacing a newer one.
         configuration = await self._get(path)
         return configuration, *await self._renewed(await self._get(self._secret))
 

@@ -1,4 +1,8 @@
-"""The daemon of each node: its address from a watch of the daemons' pods, and requests to its ``/turn``."""
+"""Finds each node's daemon by watching the daemons' pods, and sends requests to its ``/turn`` endpoint.
+
+A request for a *turn* announces a pod, so that the daemon can prepare the node for its admission. A *check*
+only returns the verdict, and reserves nothing. A *probe* is a periodic check with an empty pod.
+"""
 
 from __future__ import annotations
 
@@ -33,19 +37,19 @@ RESPONSE_SECONDS, RESPONSE_SHARE = 0.3, 1 / 8
 it responds. The larger of the two applies, so a longer webhook timeout also tolerates a slower network."""
 
 RETRY_PAUSES_SECONDS = (0.0, 0.05)
-"""After a closed connection. A daemon that was killed refuses the next one, or the one after that."""
+"""The pauses before retrying a closed connection. A killed daemon refuses the first or second retry."""
 
 RESTART_SECONDS = 120.0
-"""A daemon that is away for longer is not restarting, and the scheduler knows that its devices are gone."""
+"""A daemon that is down for longer is not restarting, and the scheduler knows that its devices are gone."""
 
 AWAY, SILENT, CLOSED = "AWAY", "SILENT", "CLOSED"
-"""``PeerError.code``: the daemon does not run; it did not respond in time; it closed the connection."""
+"""Values of ``PeerError.code``: the daemon is not running, timed out, or closed the connection."""
 
 _EMPTY_POD = (
     b'{"metadata":{"name":"probe","namespace":"default","uid":"probe"},'
     b'"spec":{"containers":[{"name":"probe"}]}}'
 )
-"""Checking it tells which resources a daemon serves."""
+"""The pod of a probe. The response to its check lists the resources that the daemon serves."""
 
 
 class _Port(msgspec.Struct, rename="camel"):
@@ -66,7 +70,8 @@ class _Spec(msgspec.Struct, rename="camel"):
 class Daemon:
     """One node's daemon, across restarts. ``urls`` has its pods by UID, the newest last.
 
-    ``frozen``: a check timed out. A late turn alone does not prove that: the node may just be loaded.
+    ``frozen`` says that a check has timed out. A late response to a turn is not enough, because the node may
+    just be under load.
     """
 
     node: str
@@ -79,7 +84,7 @@ class Daemon:
 
 
 class Daemons:
-    """The store of a ``Watch``. ``port`` is a number, or the name of a container port."""
+    """The daemons by node, kept current by a ``Watch``. ``port`` is a number or a container port's name."""
 
     kind = POD
 
@@ -138,7 +143,7 @@ class Daemons:
         try:
             response = await self._ask_pods(daemon, request, seconds)
         except PeerError as error:
-            # Without its traceback: the frames hold the request.
+            # Store a copy without the traceback, whose frames would keep the request in memory.
             daemon.failure = PeerError(str(error), code=error.code)
             daemon.frozen = error.code == SILENT and (daemon.frozen or request.check)
             if error.code == AWAY:
@@ -157,7 +162,7 @@ class Daemons:
         return await self.ask(daemon, request, seconds=2 * CHECK_SECONDS)
 
     async def _ask_pods(self, daemon: Daemon, request: TurnRequest, seconds: float) -> TurnResponse:
-        """Ask the pod that serves the node. During an upgrade, the newest one may still start or wait."""
+        """Try the node's daemon pods, newest first. During an upgrade, the newest may not be serving yet."""
         deadline, responses = self._clock() + seconds, []
         failure = PeerError("its pod does not run", code=AWAY)
         for url in reversed(list(daemon.urls.values())):
@@ -212,7 +217,8 @@ class Daemons:
     async def probe(self, pods_wait: Callable[[], bool]) -> None:
         """Learn each daemon's resources before it restarts, and notice when a failing daemon is back.
 
-        The probe also tells whether ``pods_wait`` for alignment, so that ``assess`` knows it on every node.
+        Each probe also tells the daemon whether pods in the cluster wait for alignment (``pods_wait``), so
+        that ``numaplace assess`` can learn that from any node.
         """
 
         async def work(due: Iterable[Daemon]) -> None:

@@ -1,4 +1,9 @@
-"""Decides one binding. Only a certain rejection, a daemon that is down and a wait for alignment deny it."""
+"""Decides whether to allow one binding of a pod to a node.
+
+The gate asks the node's daemon for a *turn*: the daemon predicts the pod's admission, and publishes the
+device topology that suits it. A binding is denied in only three cases: the kubelet would certainly reject the
+pod, the daemon is down, or the pod waits for alignment.
+"""
 
 from __future__ import annotations
 
@@ -26,14 +31,17 @@ from numaplace.util.logs import EventLog
 from numaplace.util.trouble_log import TroubleLog
 
 MAX_READS, MAX_READS_OF_NAMESPACE = 16, 8
-"""Pods that are read at a time. Each further read would cost a TLS handshake, and the pod's size."""
+"""The most pods that are read at a time. Each read costs a TLS handshake, and memory for the pod."""
 
 MAX_WAITING, MAX_WAITING_OF_NAMESPACE = 160, 112
-"""Each waiting binding holds a seat of API Priority and Fairness. One namespace may fill a node at once."""
+"""The most bindings that may wait for a turn, since each holds a seat of API Priority and Fairness.
+
+The limit for one namespace is high enough to fill a node at once.
+"""
 
 LARGE_POD_BYTES = 16 * 1024
 MAX_LARGE_BYTES, MAX_LARGE_BYTES_OF_NAMESPACE = 16 << 20, 8 << 20
-"""Of the requests to daemons. Those of ordinary pods are bounded by the number of connections."""
+"""The most bytes of large pods in requests to daemons. The number of connections bounds the other pods."""
 
 PROBE_POD = "numaplace-gate-probe"
 """A dry-run binding of this name is denied with the gate's state. ``kubectl numaplace doctor`` sends it."""
@@ -41,14 +49,14 @@ PROBE_POD = "numaplace-gate-probe"
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """``denial`` is the message for the scheduler; it is empty if the binding is allowed."""
+    """The outcome of a review. ``denial`` is the message for the scheduler, or empty if it is allowed."""
 
     result: BindingResult
     denial: str = ""
 
 
 class Decider:
-    """``problems`` has the gate's current problems, for the probe."""
+    """Decides bindings. ``problems`` has the gate's current problems, which ``PROBE_POD`` reports."""
 
     def __init__(
         self,
@@ -84,7 +92,7 @@ class Decider:
         metrics.waiting.set_function(lambda: self._turns.taken.total())
 
     async def decide(self, binding: Binding, *, deadline: float) -> Decision:
-        """Return by ``deadline``, a time of the event loop."""
+        """Return the decision by ``deadline``, a time of the event loop. Any failure allows the binding."""
         try:
             async with asyncio.timeout_at(deadline):
                 return await self._decide(binding, deadline)
@@ -106,7 +114,8 @@ class Decider:
             return Decision(BindingResult.IGNORED)
         key = (binding.uid, binding.node)
         if key in self._reviewed:
-            # The other review announces the pod. An API server never sends two at a time.
+            # Another review of this binding is in flight, and announces the pod. A real API server never
+            # sends two at a time.
             return Decision(BindingResult.BUSY)
         self._reviewed.add(key)
         try:
@@ -129,10 +138,12 @@ class Decider:
             and response.verdict == Verdict.SPLIT
             and not self._waiting.of(pod, binding.namespace).holds
         ):
-            # Other pods of a burst have taken the last places meanwhile. This one still needs its turn.
+            # Meanwhile, other pods have reached the limit of waiting pods. This pod may no longer wait for
+            # alignment, so it needs a turn after all.
             return await self._decide_pod(binding, daemon, deadline)
         if not is_current and response.verdict == Verdict.REJECT:
-            # The copy may lack a preemption, or a change of the pod that would alter the verdict.
+            # The watch's copy may lack a preemption, or another change of the pod that would alter the
+            # verdict.
             judged, pod = pod, await self._read(binding)
             if pod is None:
                 return Decision(BindingResult.IGNORED)
@@ -158,7 +169,8 @@ class Decider:
         copy = self._unbound.pop_copy(binding.uid)
         # A pod is also read if its copy cannot be bound: scheduling gates may have been removed since.
         if copy is not None and (pod := pending_pod(copy.text, binding)):
-            # The copy of a pod that may be held must not lack a preemption, or the label's removal.
+            # A pod that may wait for alignment needs a current copy: since then, it may have preempted others
+            # or lost its label.
             is_new = copy.is_new()
             if is_new or not self._waiting.of(pod, binding.namespace).holds:
                 return pod, is_new
@@ -174,9 +186,9 @@ class Decider:
         self, daemon: Daemon, pod: PendingPod, *, deadline: float, may_wait: bool, wait: Wait
     ) -> TurnResponse:
         if daemon.frozen:
-            # Until a probe succeeds: otherwise each binding would wait for a frozen daemon.
+            # Fail at once until a probe succeeds. Otherwise each binding would wait for the frozen daemon.
             raise PeerError(f"the daemon does not respond: {daemon.failure}")
-        # A pod that cannot wait is still announced, so that the daemon publishes true topology.
+        # A pod that cannot wait is still announced, so that the daemon withholds no topology from it.
         wait_seconds = MAX_WAIT_SECONDS if may_wait else NO_WAIT_SECONDS
         request = TurnRequest(
             msgspec.Raw(pod.for_daemon), wait_seconds=wait_seconds, alignment_wait=wait.request
@@ -191,7 +203,8 @@ class Decider:
                     Verdict.UNAVAILABLE, cause=f"the daemon that serves {needed} is restarting"
                 )
             if wait.holds and (is_restarting or error.code == SILENT):
-                # A wait of an hour has hundreds of reviews. One without a verdict must not end it.
+                # An hour's wait for alignment has hundreds of reviews. A single one without a verdict must
+                # not end the wait.
                 return TurnResponse(
                     Verdict.UNAVAILABLE, cause="its daemon has not said whether it aligns the pod"
                 )

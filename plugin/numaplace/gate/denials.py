@@ -1,4 +1,4 @@
-"""Which pods may be denied, and for how long."""
+"""Decides which pods' bindings the gate may deny, and for how long."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ LIMIT_SECONDS = 300.0
 """This long after a pod's first denial, its binding is allowed and the kubelet decides."""
 
 MAX_PODS = 10_000
-"""Further pods are not denied: forgetting a pod would restart its time limit."""
+"""The most pods to track. Further pods are not denied, because forgetting one would restart its limit."""
 
 FORGET_SECONDS = 600.0
-"""Longer than the five minutes for which the scheduler leaves an unschedulable pod alone."""
+"""A pod is forgotten this long after its last denial. The scheduler retries within five minutes."""
 
 _DEADLINE = re.compile(r"From \d\d:\d\d UTC")
 
@@ -51,9 +51,10 @@ class Denials:
         return len(pods) < MAX_PODS if history is None else now - history.first_at < LIMIT_SECONDS
 
     def outlook(self, pod: PendingPod, history: History) -> str:
-        """Return the deadline and a remedy, for the pod's owner.
+        """Return the part of a denial that tells the pod's owner the deadline and a remedy.
 
-        The deadline of an earlier denial stays, also another replica's: each new message is one more Event.
+        It repeats the deadline of an earlier denial, even of another replica, because each new message causes
+        another Event.
         """
         left = timedelta(seconds=history.first_at + LIMIT_SECONDS - self._clock())
         earlier = _DEADLINE.search(pod.scheduling_message)
@@ -64,7 +65,7 @@ class Denials:
         )
 
     def forget(self, pod: PendingPod) -> None:
-        """Start the pod's time limit anew: a node would admit it, and it waits by its owner's choice."""
+        """Restart the pod's time limit, because a node would admit it, and it only waits for alignment."""
         self._pods.pop(pod.uid, None)
 
     def record(self, pod: PendingPod) -> History:

@@ -6,6 +6,8 @@ For example, ``/affinity/pack/avoid`` is for the goal ``pack``, in a namespace w
 
 ``failurePolicy: Ignore`` does not cover a patch that cannot be applied: that fails the pod's creation. So a
 patch creates each missing parent, and removes only entries that the review shows.
+
+The *marker* is the resource ``numaplace.io/numa``, by which numaplace steers a container.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ Mutation = Callable[[NewPod], Iterator[Operation]]
 _TERMS = ("spec", "affinity", "nodeAffinity", PREFERRED)
 _LABEL = ("metadata", "labels", ADDED_LABEL)
 _MAX_SEARCHED_TERMS = 100
-"""The rule gives fewer than 20 terms, but a review can hold 100,000."""
+"""Limits the search for our own terms. We add fewer than 20, but a pod in a review can have 100,000."""
 
 
 def mutations(ignored: tuple[str, ...]) -> dict[str, Mutation]:
@@ -55,10 +57,10 @@ def _marker(pod: NewPod, *, ignored: tuple[str, ...]) -> Iterator[Operation]:
 def _affinity(
     pod: NewPod, *, some_nodes_pack: bool, of_namespace: Choice | None, ignored: tuple[str, ...]
 ) -> Iterator[Operation]:
-    """Set the terms.
+    """Set the pod's preferred node affinity terms.
 
-    The API server calls again if the pod has changed after the first call. The terms of that call are then
-    replaced, or removed if the pod now has a preference of its own.
+    The API server calls the webhook again if the pod has changed after the first call. The terms of the first
+    call are then replaced, or removed if the pod now has a preference of its own.
     """
     earlier = _earlier_terms(pod)
     has_own_terms = len(pod.node_affinity.preferred) > len(earlier)
@@ -77,7 +79,10 @@ def _affinity(
 
 
 def _earlier_terms(pod: NewPod) -> list[int]:
-    """Return the positions of an earlier call's terms. Pasted ones lack the label, and are the pod's own."""
+    """Return the positions of the terms that an earlier call added.
+
+    If the pod lacks ``ADDED_LABEL``, a user has pasted such terms, and they count as the pod's own.
+    """
     terms = pod.node_affinity.preferred[:_MAX_SEARCHED_TERMS] if pod.labels.added else ()
     return [position for position, term in enumerate(terms) if all(map(is_fit_label, term.keys))]
 

@@ -29,7 +29,7 @@ class _Namespace(msgspec.Struct):
 
 
 class Namespaces:
-    """The store of a ``Watch``. ``waits`` has the label's value by namespace."""
+    """The labelled namespaces, kept current by a ``Watch``. ``waits`` has the label's value by namespace."""
 
     kind = Kind("namespaces", lambda text: decode(text, _Namespace).metadata)
 

@@ -20,7 +20,7 @@ from numaplace.gate.review import Uid
 
 
 class _Record(msgspec.Struct, rename="camel", frozen=True, gc=False):
-    """On its own, an object of which only the presence matters."""
+    """The base of the decoded objects. As a field's type, it decodes only whether the object is present."""
 
 
 class _Owner(_Record, frozen=True):
@@ -104,7 +104,10 @@ class _Review(_Record, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class NewPod:
-    """In ``metadata`` and ``spec``, an absent object is ``None`` if a patch may have to create it."""
+    """A pod that is being created.
+
+    In ``metadata`` and ``spec``, an absent object is ``None`` if a patch may have to create it.
+    """
 
     review_uid: str
     metadata: _Metadata

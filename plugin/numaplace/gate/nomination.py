@@ -22,7 +22,7 @@ from numaplace.util.trouble_log import TroubleLog
 
 MAX_AT_ONCE = 16
 MAX_NODES = 8
-"""Nodes checked for one denial. The next denial draws others."""
+"""The most nodes that are checked for one denial. The next denial draws another random sample."""
 
 PASSED_OVER_SECONDS = 120.0
 """A node that the scheduler did not take is not nominated again for this long."""
@@ -31,7 +31,7 @@ STATUS_PAUSES_SECONDS = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 
 
 class Nominator:
-    """Works in the background, after the denial has been sent."""
+    """Nominates nodes for denied pods in the background, after the denial has been sent."""
 
     def __init__(
         self,
@@ -51,7 +51,10 @@ class Nominator:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self, binding: Binding, pod: PendingPod, *, history: History, token: str) -> None:
-        """Nominate once the pod's status shows the denial with ``token``: a forged one never does."""
+        """Nominate a node once the pod's status shows the denial with ``token``.
+
+        The denial of a forged review never reaches the status, so it nominates nothing.
+        """
         history.nominated.pop(binding.node, None)
         # The scheduler never clears the nomination of a pod that cannot preempt, and autoscalers trust it.
         if pod.never_preempts or len(self._tasks) >= MAX_AT_ONCE:
@@ -102,7 +105,7 @@ class Nominator:
         return None
 
     async def _fitting_node(self, pod: PendingPod, denied: str, history: History) -> str | None:
-        """Prefer a node that is known to align the pod to one that only does not reject it."""
+        """Return a node that accepts the pod. Prefer one that is known to align it."""
         daemons, fallback = self._daemons, None
         needed = pod.extended_resources & (
             daemons.by_node[denied].resources if denied in daemons.by_node else set()

@@ -28,11 +28,11 @@ _ABSENT = msgspec.Raw()
 
 
 class _Record(msgspec.Struct, rename="camel", omit_defaults=True):
-    """On its own, an object of which only the presence matters."""
+    """The base of the decoded objects. As a field's type, it decodes only whether the object is present."""
 
 
 _COSCHEDULING_LABELS = ("scheduling.x-k8s.io/pod-group", "pod-group.scheduling.sigs.k8s.io/name")
-"""They name a pod group of scheduler-plugins."""
+"""The labels that name a pod group of scheduler-plugins."""
 
 _Labels = only_keys((WAIT_LABEL, *_COSCHEDULING_LABELS, *GANG_METADATA_KEYS))
 _Annotations = only_keys(GANG_METADATA_KEYS)
@@ -100,10 +100,12 @@ class _Pod(_Record):
 class PendingPod:
     """A pod that the API server would bind.
 
-    ``for_daemon`` is the JSON for a turn. It is sent unencrypted, so it has only the fields that are needed.
-    ``takes_numa_resources``: it may get devices, exclusive CPUs or pinned memory.
-    ``holds_reservation``: it is better rejected by the kubelet than denied.
-    ``is_in_gang``: other pods can work only once it runs.
+    - ``for_daemon`` is the JSON that announces the pod to its node's daemon. It is sent unencrypted, so it
+      has only the fields that are needed.
+    - ``takes_numa_resources`` says that the pod may get devices, exclusive CPUs or pinned memory.
+    - ``holds_reservation`` says that a denial would do more harm than a rejection by the kubelet, for example
+      because the pod has preempted others.
+    - ``is_in_gang`` says that other pods can work only once this one runs.
     """
 
     uid: str
@@ -185,10 +187,11 @@ def _holds_reservation(pod: _Pod, scheduling_message: str) -> bool:
     # The scheduler also nominates a pod while it binds its volumes. A preemptor was unschedulable before.
     binds_volumes = not scheduling_message and any(one.persistent_volume_claim for one in spec.volumes)
     preempted = status.nominated_node_name and not binds_volumes and DENIAL_PREFIX not in scheduling_message
-    # Any other scheduler is covered only by the operator's choice, which includes its groups.
+    # Other schedulers' pods are denied only if the administrator opted in, which includes their groups.
     grouped = spec.scheduler_name == DEFAULT_SCHEDULER and (
         spec.scheduling_group or spec.workload_ref or any(map(labels.get, _COSCHEDULING_LABELS))
     )
-    # These claims end with the pod, so its replacement may go elsewhere. A volume claim would tie that too.
+    # These claims are deleted with the pod, so a rejected pod's replacement can go to another node. A
+    # PersistentVolumeClaim would tie the replacement to the node too, so it does not count.
     claims = spec.resource_claims or status.extended_resource_claim_status
     return bool(preempted or grouped or claims or any(one.ephemeral for one in spec.volumes))

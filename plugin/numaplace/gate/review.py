@@ -11,7 +11,7 @@ import msgspec
 from numaplace.adapters.apiserver.decode import decode
 
 DENIED_STATUS = 409
-"""The scheduler's client would retry 429, 500 and 503 at once."""
+"""The status of a denial. The scheduler's client would retry 429, 500 and 503 at once."""
 
 _Name = Annotated[str, msgspec.Meta(pattern=r"\A[a-z0-9][-a-z0-9.]*\Z", max_length=253)]
 Uid = Annotated[str, msgspec.Meta(max_length=128)]

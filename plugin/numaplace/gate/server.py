@@ -28,22 +28,32 @@ MAX_REVIEW_BYTES = 512 * 1024
 
 SMALL_REVIEW_BYTES, LARGE_REVIEWS_AT_ONCE = 64 * 1024, 8
 MAX_CONNECTIONS, MAX_IN_REVIEW = 128, 192
-"""The API server uses one for each binding in flight. With TLS, each takes up to 0.4 MiB."""
+"""The API server uses one connection for each binding in flight. With TLS, each takes up to 0.4 MiB."""
 
 TAKEN_AT_ONCE = 16
 GRACE_SECONDS = 2.0
-"""In a burst, the API server opens more connections than are served at a time, and can be a second late
-with a request. A review fails open if its connection is closed."""
+"""A connection must be idle for this long before it is closed to make room for another.
+
+In a burst, the API server opens more connections than are served at a time, and can be a second late with a
+request. A review fails open if its connection is closed.
+"""
 
 HANDSHAKE_SECONDS = 10.0
-"""The API server's own limit. It completes a handshake after its review's end, and sends a later review."""
+"""The API server's own limit for a TLS handshake.
+
+It completes a handshake even after the review that caused it has ended, and uses the connection for a later
+review.
+"""
 
 READ_SECONDS = 3.0
 MARGIN_SECONDS = 0.4
 """The gate responds this long before the API server would give up."""
 
 MAX_SETUP_SECONDS = 0.8
-"""The API server's timeout includes the TLS handshake. A longer time is that of an idle connection."""
+"""The most connection setup time to subtract from a review's timeout, which includes the TLS handshake.
+
+If more time passes before the first request, the connection was merely idle.
+"""
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
@@ -88,7 +98,7 @@ def serve(
     tls: Callable[[], ssl.SSLContext | None] | None = None,
 ) -> Listener:
     """Serve at most ``most`` connections at a time. ``tls`` returns the context for a new one, if any."""
-    # A cancelled handler closes its connection to the daemon, which ends the turn.
+    # A cancelled handler closes its connection to the daemon, which ends the pod's request for a turn.
     server = web.Server(handler, handler_cancellation=True)
 
     async def connected(client: socket.socket, _address: str) -> None:
@@ -188,6 +198,6 @@ async def _body(request: web.BaseRequest, large: asyncio.Semaphore, *, path: str
 
 
 def _timeout_seconds(request: web.BaseRequest, most: int) -> int:
-    """Return the time that the API server waits, which it sends as ``?timeout=3s``. Any client can."""
+    """Return the API server's timeout from ``?timeout=3s``. Any client can send that, so it is capped."""
     given = re.fullmatch(r"([1-9][0-9]?)s", request.query.get("timeout", ""))
     return min(int(given[1]), most) if given else most

@@ -3,15 +3,17 @@
 A Binding only names its pod. Reading the pod delays the binding by one request to the API server, which is
 slowest just when many pods start. The watch replaces that request for two kinds of pods:
 
-- An *ordinary* pod can get no devices, exclusive CPUs or pinned memory. Most pods of a cluster are such.
-  Neither a pod's QoS class nor its extended resources can change, so its UID is enough, and is never wrong.
-- Of any other pod, a *copy* of its JSON is kept for one review.
+- An *ordinary* pod can get no devices, exclusive CPUs or pinned memory. Most pods of a cluster are ordinary.
+  Neither a pod's QoS class nor its extended resources can change, so it is enough to remember its UID.
+- For any other pod, a *copy* of its JSON is kept for one review.
 
-A watch can lag by any time. That rarely matters for a turn, since a pending pod's resources seldom change.
-But a copy may lack a later preemption, after which the pod must not be denied. So only the copy of a *new*
-pod, which was created within ``NEW_SECONDS``, suffices for a denial: a copy cannot be older than its pod.
+A watch can lag by any time. That rarely matters for announcing the pod to its daemon, since a pending pod's
+resources seldom change. But a copy may lack a later preemption, after which the pod must not be denied. So
+only the copy of a *new* pod, which was created within ``NEW_SECONDS``, suffices for a denial: a copy cannot
+be older than its pod.
 
-A pod without a copy is read: the watch has not shown it, or it is too large, or too many pods are pending.
+A pod is still read if it has no copy: the watch has not shown it, or it is too large, or too many pods are
+pending.
 """
 
 from __future__ import annotations
@@ -71,7 +73,7 @@ class WatchedPod:
     is_waiting: bool
 
     def is_new(self) -> bool:
-        """Return false also for a time in the future: the API server's clock then differs from ours."""
+        """Return whether the pod was just created. A time in the future means clock skew, and gives false."""
         return self.created is not None and 0 <= time.time() - self.created.timestamp() < NEW_SECONDS
 
 
@@ -89,7 +91,10 @@ def _watched(text: msgspec.Raw) -> WatchedPod:
 
 
 class UnboundPods:
-    """The store of a ``Watch``, and its own listing. It tells ``waiting`` which pods wait for alignment."""
+    """The unbound pods, kept current by a ``Watch``. This object also receives the watch's initial list.
+
+    It tells ``waiting`` which pods wait for alignment.
+    """
 
     kind = Kind("pods", _watched)
 
@@ -102,7 +107,7 @@ class UnboundPods:
         return uid in self._ordinary
 
     def pop_copy(self, uid: str) -> WatchedPod | None:
-        """Return a pod's copy, and forget it: a review ends with a change of the pod."""
+        """Return a pod's copy and forget it, because the pod changes after each review."""
         return self._copies.pop(uid, None)
 
     def forget_copies(self) -> None:

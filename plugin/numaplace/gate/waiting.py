@@ -22,18 +22,22 @@ from numaplace.util.errors import cut
 from numaplace.util.recent import Recent
 
 MAX_SECONDS = 24 * 3600
-"""A longer wait counts as this."""
+"""The longest wait. A label with a larger value counts as this."""
 
 MAX_WAITING_PODS = 32
-"""The scheduler sends at most 50 requests a second, and a waiting pod can take about one of them.
+"""The most pods that may wait at a time.
 
-While one pod's binding is reviewed, its room counts as taken, so its rivals are marked as unschedulable. That
-resets their backoff for errors to one second (``getBackoffTime``). Each round then costs each rival that
-status update, a binding, and the status update for its denial.
+The scheduler sends at most 50 requests a second, and a waiting pod can cause about one a second. While one
+pod's binding is reviewed, its resources count as taken, so competing pods are marked as unschedulable. That
+resets their backoff for errors to one second (``getBackoffTime``). In each round, each competing pod then
+costs that status update, a binding, and the status update for its denial.
 """
 
 IDLE_SECONDS = 30.0
-"""A pod that was not denied for this long has no node whose sum fits, and costs the scheduler no requests."""
+"""A pod that was not denied for this long no longer counts as waiting.
+
+No node has enough free resources for it, even in sum, so it costs the scheduler no requests.
+"""
 
 WAITS = f"{DENIAL_PREFIX}the pod waits for alignment"
 
@@ -50,7 +54,7 @@ def seconds_of(value: str) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """The effect of the label on one binding. ``request`` is ``None`` without a label."""
+    """The effect of ``WAIT_LABEL`` on one binding. ``request`` is ``None`` without that label."""
 
     request: AlignmentWait | None = None
     until_seconds: int = 0
@@ -61,7 +65,11 @@ class Wait:
         return self.request is not None and self.request.hold
 
     def denial(self, cause: str) -> str:
-        """Name neither the node nor its free amounts: each new message costs a status update and an Event."""
+        """Return the message for the scheduler.
+
+        It names neither the node nor its free amounts, because each new message costs a status update and an
+        Event.
+        """
         until = f"{datetime.fromtimestamp(self.until_seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"
         return (
             f"{WAITS} until {until}: on the node that the scheduler chose, {cause}. "
@@ -76,7 +84,7 @@ class Wait:
 
 
 class Waiting:
-    """The pods that wait. A replica learns of the others' denials from the pods' status."""
+    """The pods that wait for alignment. A replica learns of other replicas' denials from the pods' status."""
 
     def __init__(
         self, namespaces: Namespaces, schedulers: Collection[str], clock: Callable[[], float]
@@ -93,7 +101,8 @@ class Waiting:
 
     def of(self, pod: PendingPod, namespace: str) -> Wait:
         value, owner = pod.wait_label, "the pod"
-        # A namespace also has Guaranteed pods whose owners never think of NUMA nodes.
+        # A namespace's label applies only to pods with devices. Its other Guaranteed pods may belong to users
+        # who do not care about NUMA nodes.
         if value is None and pod.extended_resources:
             value, owner = self._namespaces.waits.get(namespace), f"namespace {namespace}"
         if value is None:
@@ -122,7 +131,8 @@ class Waiting:
     def _comes_from_queue(self, pod: PendingPod) -> bool:
         """Return whether the scheduler has kept the pod pending until now, rather than the gate.
 
-        A pod that the gate holds is also unschedulable for a moment, while a rival's attempt has its room.
+        A pod that the gate holds back is also unschedulable for a moment, while a competing pod's attempt
+        takes up the resources. So a recent denial means that it was the gate.
         """
         history = self._pods.get(pod.uid)
         if history is not None and self._clock() - history.last_at <= IDLE_SECONDS:
@@ -153,5 +163,5 @@ class Waiting:
         return history
 
     def forget(self, uid: str) -> None:
-        """Free the place of a pod that is bound or deleted."""
+        """Stop counting a pod that is bound or deleted towards ``MAX_WAITING_PODS``."""
         self._pods.pop(uid, None)
