@@ -32,7 +32,7 @@ runpy.run_module("numaplace", run_name="__main__")
 
 
 class DaemonProcess:
-    """A running ``numaplace run``; ``lines`` holds its log so far."""
+    """A running ``numaplace run``. ``lines`` holds its JSON log so far, and ``noise`` its other output."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self._process = process
@@ -46,7 +46,7 @@ class DaemonProcess:
     ) -> LogLine:
         """Return the first wanted log line after the first ``since`` lines; ``PeerError`` if none comes.
 
-        Without a timeout it waits until the daemon ends.
+        Without a timeout, it waits until the daemon exits.
         """
 
         async def found() -> LogLine:
@@ -82,8 +82,8 @@ class DaemonProcess:
             self._grown.notify_all()
 
     def send(self, number: signal.Signals) -> None:
-        # Not ``Process.send_signal``: that of Python 3.11 polls whether the child has ended, which takes
-        # the exit code away from asyncio's own wait (python/cpython#87744).
+        # Avoid ``Process.send_signal``: in Python 3.11 it polls whether the child has exited, which takes the
+        # exit code away from asyncio's own wait (python/cpython#87744).
         if self._process.returncode is None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self._process.pid, number)
@@ -98,7 +98,7 @@ class DaemonProcess:
             return await self._process.wait()
 
     async def ended(self) -> int:
-        """Wait for the daemon's end; return its exit code, negative for a signal."""
+        """Wait for the daemon to exit. Return its exit code, which is negative for a signal."""
         return await self._process.wait()
 
 

@@ -36,7 +36,7 @@ from numaplace.demo.story import (
 from numaplace.util.errors import InputError, PeerError
 
 HANG_SECONDS = 120.0
-"""Limit of each wait. Only a daemon that hangs takes this long: an exit is noticed at once."""
+"""The limit of each wait. Only a hung daemon takes this long, because an exit is noticed at once."""
 MAX_TMPDIR_BYTES = 28
 """Below a longer directory, the daemon's socket paths exceed the 107 bytes that Linux allows."""
 RUNS_AT_A_TIME = 2
@@ -46,12 +46,12 @@ SEED = 2
 NOT_ASKED = "the kubelet picks at random"
 
 Held = Counter[tuple[ResourceName, int, str]]
-"""How many devices of a resource and NUMA node a pod holds, by its name."""
+"""The number of allocated devices, by resource, NUMA node and pod name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Landing:
-    """Where one pod landed, read through PodResources. ``why`` is the reason for each resource."""
+    """Where one pod was placed, according to PodResources. ``why`` has the reason for each resource."""
 
     pod: DemoPod
     nodes: tuple[int, ...]
@@ -61,7 +61,7 @@ class Landing:
 
 @dataclass(frozen=True, slots=True)
 class DemoRun:
-    """The pods that arrived under one setting, in their order, and the devices of all pods in the end."""
+    """The result of one setting: the placements of the arriving pods, and all pods' devices in the end."""
 
     setting: DemoSetting
     landings: tuple[Landing, ...]
@@ -123,7 +123,7 @@ async def _run(setting: DemoSetting, root: Path) -> DemoRun:
 async def _registered(
     kubelet: KubeletEmulator, daemon: DaemonProcess, resource: ResourceName, *, count: int
 ) -> None:
-    """Wait for the registration; ``PeerError`` when that takes too long, and at once when the daemon ends."""
+    """Wait for the registration. Raises ``PeerError`` after a timeout, or at once if the daemon exits."""
     registered = asyncio.create_task(
         kubelet.wait_registered(resource, count=count, timeout_seconds=HANG_SECONDS)
     )
@@ -159,7 +159,7 @@ async def _land(
 
 
 def _filled(held: Held, resource: ResourceName) -> str:
-    """Name the pods that hold everything of a NUMA node; empty if no NUMA node is full."""
+    """Name the pods that hold all devices of a NUMA node; empty if no NUMA node is full."""
     texts = []
     for node in (0, 1):
         counts = {pod.name: held[resource, node, pod.name] for pod in (*RUNNING, *ARRIVING)}
@@ -170,7 +170,7 @@ def _filled(held: Held, resource: ResourceName) -> str:
 
 
 async def reason_of(resource: ResourceName, admission: AdmissionResult, daemon: DaemonProcess) -> str:
-    """Return the daemon's reason for the pod's devices, from its log, which is written after the answer."""
+    """Return the daemon's reason for the pod's devices. It logs that after its response, so this waits."""
     granted = {one for devices in admission.containers.values() for one in devices.get(resource, ())}
 
     def asked_about(call: Call) -> bool:

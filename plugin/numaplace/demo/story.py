@@ -23,7 +23,7 @@ _MEMORY_BYTES = 64 << 30
 
 @dataclass(frozen=True, slots=True)
 class DemoPod:
-    """A pod of one container. ``running_on``: it runs on that NUMA node from the start."""
+    """A pod with one container. With ``running_on``, it already runs on that NUMA node at the start."""
 
     name: str
     devices: Mapping[ResourceName, int]
@@ -36,7 +36,10 @@ class DemoPod:
 
 @dataclass(frozen=True, slots=True)
 class DemoSetting:
-    """A strategy with weights; ``strategy`` None is the kubelet alone: the plugin is not called."""
+    """A strategy with weights.
+
+    If ``strategy`` is ``None``, the kubelet chooses devices without the plugin.
+    """
 
     strategy: Strategy | None
     weights: str = ""

@@ -29,7 +29,7 @@ from numaplace.demo.emulator.values import AdmissionResult, Call, ContainerSpec,
 from numaplace.util.errors import AllocationError, PeerError
 
 Affinity = int | None | Mapping[str, int | None]
-"""The Topology Manager's mask for all containers, for some by name, or none."""
+"""The Topology Manager's mask: one for all containers, one for each container by name, or ``None``."""
 
 _NO_RESPONSE = "NO_CONTAINER_RESPONSE"
 
@@ -59,7 +59,7 @@ class Admitter:
     async def admit(
         self, affinity: Affinity, resource_order: Sequence[ResourceName] | None
     ) -> AdmissionResult:
-        """Admit all containers; the first that fails ends it."""
+        """Admit the containers in order, and stop at the first that fails."""
         try:
             for spec, kind in self._record.spec.in_admission_order:
                 self._node.release_inactive()
@@ -89,7 +89,7 @@ class Admitter:
     def _in_order(
         self, spec: ContainerSpec, resource_order: Sequence[ResourceName] | None
     ) -> tuple[tuple[ResourceName, int], ...]:
-        """Return the limits as the kubelet walks them: a map, unless the caller fixes the order."""
+        """Return the limits in the order of allocation: random as in a Go map, unless the caller fixes it."""
         if resource_order is None:
             return tuple(self._order.walk(spec.devices.items()))
         known = [one for one in resource_order if one in spec.devices]

@@ -1,13 +1,12 @@
-"""A kubelet without a node: real gRPC on real sockets, below a folder of the caller's choice.
+"""An emulated kubelet that serves real gRPC on real sockets, under a directory of the caller's choice.
 
-``device-plugins/kubelet.sock`` serves Registration, ``pod-resources/kubelet.sock`` PodResources and
-``pods-api/pods-api.sock`` the Pods API; the device-plugin client and the device manager's steps are the
-kubelet's. The Topology Manager's decision is not taken here: a mask is passed in with the pod, or none
-(policy ``none``).
+``device-plugins/kubelet.sock`` serves Registration, ``pod-resources/kubelet.sock`` PodResources, and
+``pods-api/pods-api.sock`` the Pods API. The device plugin client and the device manager follow the kubelet's.
+If the node has a Topology Manager policy, that decides each container's NUMA affinity. Otherwise the caller
+may pass a mask with the pod.
 
-Time and concurrency: one event loop; one admission at a time, as in a kubelet. A start runs in a task of its
-own that holds the task group of the plugins' streams and ends with ``stop``. ``stop`` waits for the admission
-under way.
+Everything runs on one event loop, with one admission at a time, as in a kubelet. ``start`` creates a task
+that owns the plugins' streams. ``stop`` waits for the admission in progress, and then ends that task.
 
 Not emulated: the scheduler, PreStartContainer, pods waiting for a plugin after a reboot, and the removal of a
 resource five minutes after its plugin has gone.
@@ -52,13 +51,15 @@ from numaplace.util.errors import NumaplaceError
 
 
 class KubeletEmulator:
-    """An async context manager: started on entry, stopped on exit.
+    """The emulated kubelet, as an async context manager: it starts on entry, and stops on exit.
 
-    ``root`` must be short (107 bytes for a socket path); ``seed`` decides what a kubelet leaves to Go's map
-    order. ``faults`` and ``on_publish``, which is called after each device list, may be replaced at any time;
-    ``api_calls`` counts the calls of PodResources and of the Pods API, which ``pods_api`` switches off. With
-    ``ask_plugins`` off the kubelet chooses alone, as if no plugin offered GetPreferredAllocation.
-    ``InputError`` if ``root`` is too long.
+    - ``root`` must be short, because a socket path has at most 107 bytes. Otherwise ``InputError`` is raised.
+    - ``seed`` determines the choices that a real kubelet leaves to Go's map order.
+    - ``ask_plugins=False`` makes the kubelet choose alone, as if no plugin offered GetPreferredAllocation.
+    - ``pods_api=False`` turns the Pods API off.
+
+    The attributes ``faults`` and ``on_publish``, which is called after each device list, may be replaced at
+    any time. ``api_calls`` counts the calls to PodResources and to the Pods API.
     """
 
     def __init__(
@@ -75,14 +76,14 @@ class KubeletEmulator:
         unix_target(root / "device-plugins" / "kubelet.sock")
         self.faults = faults
         self.falls_back = True
-        """False gives the rules of kubelets before 1.37 for several plugins of one resource."""
+        """Set it to false for the behavior of kubelets before 1.37 with several plugins of one resource."""
         self.api_calls: Counter[KubeletMethod] = Counter()
         self.on_publish: Callable[[ResourceName], None] = lambda _: None
         self.device_plugins_dir = root / "device-plugins"
         self.pod_resources_socket = root / "pod-resources" / "kubelet.sock"
         self.pods_socket = root / "pods-api" / "pods-api.sock"
         self._order = MapOrder(seed)
-        # Lists arrive at any time: they must not change the random numbers of admissions.
+        # PodResources gets its own random order, so that its calls do not change the choices of admissions.
         self._node = Node(node, device_order=self._order, api_order=MapOrder(seed))
         self._limits = limits
         self._ask_plugins = ask_plugins
@@ -129,7 +130,7 @@ class KubeletEmulator:
             await process
 
     async def stop(self) -> None:
-        """End the kubelet: streams, connections and sockets are closed, pods and allocations are kept."""
+        """Stop the kubelet. Streams, connections and sockets are closed; pods and allocations are kept."""
         if self._process is None:
             return
         async with self._admissions:
@@ -140,7 +141,7 @@ class KubeletEmulator:
             self._changes.notify()
 
     async def restart(self) -> None:
-        """Stop and start. Running containers keep what they have, without a call to any plugin."""
+        """Stop and start. Running containers keep their resources, without a call to any plugin."""
         await self.stop()
         await self.start()
 
@@ -221,16 +222,16 @@ class KubeletEmulator:
                 self._changes.notify()
 
     async def finish(self, pod: PodSpec | PodKey) -> None:
-        """Let a pod's containers end; the pod stays known."""
+        """Terminate a pod's containers after the admission in progress. The pod stays known."""
         async with self._admissions:
             self.end(pod)
 
     def end(self, pod: PodSpec | PodKey) -> None:
-        """Let a pod's containers end at once, in the middle of another pod's admission if need be."""
+        """Terminate a pod's containers at once, even in the middle of another pod's admission."""
         self._node.end(_key(pod))
 
     def resize(self, pod: PodSpec) -> None:
-        """Replace the spec of a running pod, as a resize in place does. What it has stays the same."""
+        """Replace the spec of a running pod, as an in-place resize does. Its allocations stay the same."""
         self._node.replace(pod)
 
     async def remove(self, pod: PodSpec | PodKey) -> None:
@@ -269,7 +270,7 @@ class KubeletEmulator:
         return frozenset(one.id for one in self.published(resource).values() if one.healthy)
 
     def containers(self, pod: PodSpec | PodKey) -> Mapping[str, Mapping[ResourceName, frozenset[DeviceId]]]:
-        """Return what each container of a known pod holds, init containers included."""
+        """Return the devices of each container of a known pod, init containers included."""
         record = self._node.record(_key(pod))
         if record is None:
             return {}
@@ -284,7 +285,10 @@ class KubeletEmulator:
     async def wait_registered(
         self, resource: ResourceName, *, count: int | None = None, timeout_seconds: float = 10.0
     ) -> None:
-        """Wait until ``count`` devices (None: any) of a connected plugin are healthy; ``TimeoutError``."""
+        """Wait until a connected plugin has ``count`` healthy devices, or any if it is ``None``.
+
+        Raises ``TimeoutError`` if that does not happen in time.
+        """
 
         def ready() -> bool:
             healthy = len(self.allocatable(resource))
@@ -294,7 +298,7 @@ class KubeletEmulator:
         await self.wait_until(ready, timeout_seconds=timeout_seconds)
 
     async def wait_until(self, condition: Callable[[], bool], *, timeout_seconds: float = 10.0) -> None:
-        """Wait for a condition on plugins, devices or pods; ``TimeoutError`` says what there was instead."""
+        """Wait for a condition on plugins, devices or pods. A ``TimeoutError`` describes the actual state."""
         await self._changes.wait_for(condition, timeout_seconds=timeout_seconds, describe=self._describe)
 
     def _describe(self) -> str:

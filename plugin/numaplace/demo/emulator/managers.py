@@ -65,7 +65,10 @@ class ResourceManagers:
                 self._memory.remove(uid, container.name)
 
     def allocate(self, pod: PodUid, name: str) -> None:
-        """Give a container its CPUs and memory, with the affinity decided last; ``AllocationError``."""
+        """Allocate a container's CPUs and memory with the last decided affinity.
+
+        Raises ``AllocationError``.
+        """
         known = self._pods[pod]
         container = next(container for container in known.in_order if container.name == name)
         self._cpu.allocate(known, container, self._affinity)
@@ -74,7 +77,7 @@ class ResourceManagers:
     def decide(
         self, uid: PodUid, spec: PodSpec, container: str, *, devices: DeviceManager, given: int | None
     ) -> tuple[bool, int | None]:
-        """Return whether the container is admitted, and its mask (without a policy: ``given``)."""
+        """Return whether the container is admitted, and its mask. Without a policy, the mask is ``given``."""
         pod = self._pods[uid] = _pod_of(uid, spec)
         policy = self._node.topology_policy or PolicyName.NONE
         if policy == PolicyName.NONE:

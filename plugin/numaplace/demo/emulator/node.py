@@ -1,4 +1,4 @@
-"""The emulated node's memory, and how the PodResources API shows it.
+"""The state of the emulated node, and how the PodResources API shows it.
 
 Reimplements kubelet v1.37.2 ``apis/podresources/server_v1.go`` (``List``, ``Get``,
 ``GetAllocatableResources``), ``cm/container_manager.go`` (``containerDevicesFromResourceDeviceInstances``)
@@ -32,7 +32,7 @@ class PodRecord:
 
 
 class Node:
-    """Pods, devices, CPUs and memory. Survives a restart of the kubelet (see ``restart``)."""
+    """The node's pods, devices, CPUs and memory. They survive ``KubeletEmulator.restart``."""
 
     def __init__(self, machine: EmulatedNode, *, device_order: MapOrder, api_order: MapOrder) -> None:
         self.devices = DeviceManager(device_order.ids)
@@ -43,7 +43,7 @@ class Node:
         self._without_nodes: dict[ResourceName, frozenset[DeviceId]] = {}
 
     def add(self, spec: PodSpec) -> PodRecord:
-        """Make a pod known, active from now on; ``ValueError`` if an active one has its name."""
+        """Add an active pod. Raises ``ValueError`` if an active pod already has its name."""
         if spec.key in self.active_keys:
             raise ValueError(f"pod {spec.namespace}/{spec.name} is already there")
         self._pods_added += 1
@@ -52,7 +52,7 @@ class Node:
         return record
 
     def end(self, key: PodKey) -> None:
-        """Let a pod end; it stays known. ``KeyError`` if it is not."""
+        """Mark a pod as terminated; it stays known. Raises ``KeyError`` for an unknown pod."""
         self._pods[key].active = False
 
     def replace(self, spec: PodSpec) -> None:
@@ -83,7 +83,7 @@ class Node:
         return self._pods.get(key)
 
     def publish(self, resource: ResourceName, devices: Iterable[deviceplugin_pb2.Device]) -> None:
-        """Take a ListAndWatch message."""
+        """Apply a ListAndWatch message."""
         message = list(devices)
         self._without_nodes[resource] = frozenset(
             DeviceId(one.ID) for one in message if one.HasField("topology") and not one.topology.nodes
@@ -101,7 +101,7 @@ class Node:
         )
 
     def list_reply(self) -> podresources_pb2.ListPodResourcesResponse:
-        """Answer List. As in the kubelet, listing frees the devices of pods that have ended."""
+        """Respond to List. As in the kubelet, listing frees the devices of pods that have ended."""
         self.devices.release_inactive(self.active_uids)
         pods = [record for record in self._pods.values() if record.active]
         return podresources_pb2.ListPodResourcesResponse(
@@ -109,14 +109,14 @@ class Node:
         )
 
     def get_reply(self, key: PodKey) -> podresources_pb2.GetPodResourcesResponse | None:
-        """Answer Get; None if no active pod has that name."""
+        """Respond to Get; ``None`` if no active pod has that name."""
         record = self._pods.get(key)
         if record is None or not record.active:
             return None
         return podresources_pb2.GetPodResourcesResponse(pod_resources=self._pod(record))
 
     def allocatable_reply(self) -> podresources_pb2.AllocatableResourcesResponse:
-        """Answer GetAllocatableResources: capacity without unhealthy devices and reserved CPUs."""
+        """Respond to GetAllocatableResources: the capacity, without unhealthy devices and reserved CPUs."""
         return podresources_pb2.AllocatableResourcesResponse(
             devices=self._order.walk(self._allocatable_devices()),
             cpu_ids=self._order.walk(sorted(self.managers.allocatable_cpus)),
@@ -164,7 +164,7 @@ def _topology(nodes: Iterable[int]) -> podresources_pb2.TopologyInfo:
 def _device_entries(
     resource: ResourceName, one: DeviceId, nodes: Iterable[int]
 ) -> list[podresources_pb2.ContainerDevices]:
-    """One entry per device and NUMA node; without nodes one entry without topology."""
+    """Return one entry for each NUMA node of the device, or a single entry without topology."""
     topologies: list[podresources_pb2.TopologyInfo | None] = [_topology([node]) for node in nodes]
     return [
         podresources_pb2.ContainerDevices(resource_name=resource, device_ids=[one], topology=topology)

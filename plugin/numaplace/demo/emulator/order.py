@@ -1,4 +1,4 @@
-"""The order in which Go walks maps and sets: random, from a seed."""
+"""Emulates the random order in which Go iterates over maps and sets, repeatably from a seed."""
 
 from __future__ import annotations
 

@@ -1,14 +1,14 @@
-"""The kubelet's side of the device-plugin API: Registration server and one client per plugin.
+"""The kubelet's side of the device plugin API: the Registration server, and one client per plugin.
 
-A plugin is known by (resource, socket path). The kubelet dials back and asks for the options while the plugin
-waits for Register's answer; then it keeps a ListAndWatch stream, and considers the plugin gone when the
-stream ends. Several plugins of one resource may be connected at once (an update of the plugin): all of them
-publish, the last message counts, and the newest is the one that is called.
+A plugin is identified by its resource and its socket path. While the plugin waits for the response to
+Register, the kubelet dials back and requests its options. The kubelet then keeps a ListAndWatch stream, and
+considers the plugin gone when the stream ends. Several plugins of one resource may be connected at once, as
+during an upgrade. All of them publish devices, the last message counts, and the newest plugin gets the calls.
 
 Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager``: ``plugin/v1beta1/{server,handler,client}.go``,
-``PluginConnected``, ``PluginDisconnected``, ``CleanupPluginDirectory``, ``endpoint.go``. Without
-``falls_back``, it follows ``connectClient`` and ``runClient`` of v1.36.8, which
-``core.attaching`` explains.
+``PluginConnected``, ``PluginDisconnected``, ``CleanupPluginDirectory``, ``endpoint.go``. That kubelet *falls
+back* to another connected plugin when one is gone. If ``falls_back`` is false, this module instead follows
+``connectClient`` and ``runClient`` of v1.36.8, which ``core.attaching`` explains.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _CLIENT_OPTIONS: tuple[tuple[str, int | str], ...] = (
 
 
 def remove_sockets(folder: Path) -> None:
-    """Delete the sockets in ``folder``; other files and sub-folders stay (``CleanupPluginDirectory``)."""
+    """Delete the directory's sockets, and leave its other entries (``CleanupPluginDirectory``)."""
     for path in folder.iterdir():
         if path.is_socket():
             path.unlink()
@@ -72,7 +72,7 @@ class PluginClient:
 
 
 class PluginServer(RegistrationServicer):
-    """Registration, and the clients that it makes. Lives from one start of the kubelet to its stop."""
+    """The Registration service and its clients of the plugins. Each start of the kubelet has a new one."""
 
     def __init__(
         self,
@@ -102,7 +102,10 @@ class PluginServer(RegistrationServicer):
     async def Register(  # noqa: N802
         self, request: pb.RegisterRequest, context: aio.ServicerContext[Any, Any]
     ) -> pb.Empty:
-        """Check, dial back, ask for the options; UNKNOWN with the problem if anything is wrong."""
+        """Validate the request, dial back, and read the plugin's options.
+
+        Any problem gives status UNKNOWN.
+        """
         problem = await self._register(request)
         self.registrations.append(
             Registration(
@@ -118,7 +121,7 @@ class PluginServer(RegistrationServicer):
         return pb.Empty()
 
     def primary(self, resource: ResourceName) -> PluginClient | None:
-        """Return the plugin that the kubelet calls for the resource, gone or not."""
+        """Return the plugin that the kubelet calls for the resource, even if that plugin is gone."""
         return self._primary.get(resource)
 
     @property
@@ -144,7 +147,7 @@ class PluginServer(RegistrationServicer):
         if not is_extended_resource(request.resource_name):
             return f"{request.resource_name!r} is not the name of an extended resource"
         resource = ResourceName(request.resource_name)
-        # Go joins paths lexically: an absolute endpoint stays below the folder.
+        # Go joins paths lexically, so even an absolute endpoint stays under the directory.
         socket_path = f"{self._folder}/{request.endpoint.lstrip('/')}"
         try:
             channel = aio.insecure_channel(unix_target(socket_path), options=_CLIENT_OPTIONS)
@@ -198,8 +201,9 @@ class PluginServer(RegistrationServicer):
                 if being_cancelled():
                     raise
             if self._falls_back() and client not in self._clients:
-                # Dropped by a refused registration at its socket: the kubelet misses its end, keeps its
-                # devices healthy and the connection open, and refuses that socket until it is restarted.
+                # A rejected registration at the same socket has dropped this client. The kubelet then misses
+                # the end of its stream, keeps its devices healthy and the connection open, and rejects that
+                # socket until it restarts.
                 await asyncio.Event().wait()
             self._give_up(client.resource, client.socket_path)
             if self._falls_back():

@@ -1,4 +1,4 @@
-"""The emulator's PodResources service: the node's replies, delayed, refused or rate limited by the faults."""
+"""The emulator's PodResources service. ``Faults`` can delay its responses, fail them or limit their rate."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class PodResourcesService(PodResourcesListerServicer):
         request: pb.GetPodResourcesRequest,
         context: _Context,
     ) -> pb.GetPodResourcesResponse:
-        """One active pod; UNKNOWN if there is none of that name, as the kubelet answers."""
+        """Return one active pod. As in the kubelet, the status is UNKNOWN if there is none of that name."""
         await self._misbehave("Get", context)
         reply = self._node.get_reply((request.pod_namespace, request.pod_name))
         if reply is None:
@@ -54,7 +54,7 @@ class PodResourcesService(PodResourcesListerServicer):
         request: pb.AllocatableResourcesRequest,
         context: _Context,
     ) -> pb.AllocatableResourcesResponse:
-        """Capacity, not what is free."""
+        """Return all allocatable resources, whether they are free or in use."""
         await self._misbehave("GetAllocatableResources", context)
         return self._node.allocatable_reply()
 

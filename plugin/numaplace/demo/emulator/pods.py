@@ -1,7 +1,7 @@
-"""The emulator's Pods API: every pod that the node knows, marshalled as the API object that it is.
+"""The emulator's Pods API, which returns each known pod as a marshalled v1 Pod.
 
-Reimplements kubelet v1.37.2 ``apis/pods/server.go`` (``ListPods``). A pod is listed before it is admitted,
-and until it is deleted, in the order of UIDs.
+Reimplements kubelet v1.37.2 ``apis/pods/server.go`` (``ListPods``). A pod is listed from before its admission
+until its deletion. Pods are sorted by UID.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def _marshalled(record: PodRecord) -> bytes:
 
 
 def _container(spec: ContainerSpec) -> pb.Container:
-    """Return a container whose requests are its limits: what is given to it is exclusively its own."""
+    """Return a container whose requests equal its limits, as exclusive CPUs and memory require."""
     amounts = {
         **{str(name): str(count) for name, count in (*spec.devices.items(), *spec.hugepages_bytes.items())},
         **({"cpu": str(spec.cpus)} if spec.cpus else {}),

@@ -99,7 +99,8 @@ KUBELET_RATE_LIMIT = RateLimit(per_second=100, burst=10)
 class Faults:
     """How the PodResources and Pods APIs misbehave.
 
-    ``errors`` holds gRPC status code names by method, ``delays_seconds`` waits before the answer.
+    By method, ``errors`` has the name of a gRPC status code to fail with, and ``delays_seconds`` the delay
+    before the response.
     """
 
     errors: Mapping[KubeletMethod, str] = field(default_factory=dict)
@@ -109,9 +110,9 @@ class Faults:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """How long the emulator waits for a plugin: for its socket at Register, and for the answer to a call.
+    """How long the emulator waits for a plugin's socket at Register, and for the response to a call.
 
-    The kubelet also dials for 10 s, but waits for answers without a limit; a test must not.
+    The kubelet also dials for 10 s. It waits for responses without a limit, which a test must not do.
     """
 
     dial_seconds: float = 10.0
@@ -124,12 +125,16 @@ DEFAULT_LIMITS = Limits()
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One call to a plugin during an admission. All ids but those of ``answer`` are sorted.
+    """One call to a plugin during an admission.
 
-    GetPreferredAllocation: ``available``, ``must_include`` and ``size`` as asked, ``answer`` as replied.
-    Allocate: ``available`` and ``must_include`` are empty, ``answer`` holds the ids that the kubelet settled
-    on, sorted, and ``size`` their number. ``error`` is the gRPC status code name if the call failed.
-    ``seconds`` is how long the kubelet waited.
+    For GetPreferredAllocation, ``available``, ``must_include`` and ``size`` are those of the request, with
+    the ids sorted. ``answer`` has the ids of the response, in its order.
+
+    For Allocate, ``answer`` has the sorted ids that the kubelet chose, and ``size`` their number.
+    ``available`` and ``must_include`` are empty.
+
+    ``error`` is the name of the gRPC status code if the call failed. ``seconds`` is how long the kubelet
+    waited.
     """
 
     method: Literal["GetPreferredAllocation", "Allocate"]
@@ -176,7 +181,7 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class Registration:
-    """A Register call; ``problem`` says why it was refused."""
+    """A Register call. If it was rejected, ``problem`` says why."""
 
     resource: ResourceName
     endpoint: str

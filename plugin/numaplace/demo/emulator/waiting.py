@@ -1,4 +1,4 @@
-"""Waits until the emulator is in a state."""
+"""Waits until a condition on the emulator's state holds."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 
 class Changes:
-    """Wakes those that wait for a condition each time that something may have changed."""
+    """Wakes the tasks that wait for a condition, whenever the state may have changed."""
 
     def __init__(self) -> None:
         self._event = asyncio.Event()
