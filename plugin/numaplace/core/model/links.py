@@ -74,7 +74,7 @@ def links_of(groups: Iterable[Ids], *, numa_nodes: Collection[Ids]) -> Links:
     ]
     if not tiers:
         return NO_LINKS
-    is_within = (any(group <= there for there in numa_nodes) for group in tiers[0])
+    is_within = (any(group <= numa_gpus for numa_gpus in numa_nodes) for group in tiers[0])
     return Links(tuple(tiers), cross_numa_nodes=not all(is_within))
 
 

@@ -143,7 +143,11 @@ class Located:
         """Return the ids by port. Devices that are not located yet share a port without a position."""
         if not ids:
             return {}
-        found = {port: here for port, there in self.ports.items() if (here := there & ids)}
+        found = {
+            port: common_ids
+            for port, located_resource in self.ports.items()
+            if (common_ids := located_resource & ids)
+        }
         if sum(map(len, found.values())) < len(ids):
             unknown = ids.difference(*found.values())
             found[_UNKNOWN] = found.get(_UNKNOWN, unknown) | unknown
@@ -259,13 +263,15 @@ def packable_gpus(located: LocatedResources) -> list[ResourceName]:
     """Return the resources with several unshared GPUs. Packing helps them even on one NUMA node."""
     return [
         name
-        for name, there in located.items()
-        if there.known_kind is DeviceKind.GPU and len(there.masks) > 1 and not there.sharing.shared
+        for name, located_resource in located.items()
+        if located_resource.known_kind is DeviceKind.GPU
+        and len(located_resource.masks) > 1
+        and not located_resource.sharing.shared
     ]
 
 
 def kinds_of(located: LocatedResources) -> Kinds:
-    return {name: there.kind for name, there in located.items()}
+    return {name: located_resource.kind for name, located_resource in located.items()}
 
 
 def kind_of(resource: ResourceName, kinds: Kinds) -> DeviceKind:
@@ -275,4 +281,4 @@ def kind_of(resource: ResourceName, kinds: Kinds) -> DeviceKind:
 
 def shared_resources(located: LocatedResources) -> frozenset[ResourceName]:
     """Return the resources whose devices are shares of cards."""
-    return frozenset(name for name, there in located.items() if there.sharing.shared)
+    return frozenset(name for name, located_resource in located.items() if located_resource.sharing.shared)

@@ -82,7 +82,7 @@ def nodes_of_site(site: Site) -> tuple[int, ...]:
 
 
 def level_between(one: Site, other: Site) -> Level:
-    for level, (mine, its) in enumerate(zip(one, other, strict=True)):
-        if mine and mine == its:
+    for level, (part, other_part) in enumerate(zip(one, other, strict=True)):
+        if part and part == other_part:
             return Level(level)
     return Level.SYS

@@ -131,7 +131,7 @@ class Pod:
     @property
     def effective_limits(self) -> dict[ResourceName, int]:
         """The most that the pod needs at a time (component-helpers ``PodLimits``, without overhead)."""
-        return self._most(lambda container: container.limits)
+        return self._peak(lambda container: container.limits)
 
     @property
     def effective_requests(self) -> dict[ResourceName, int]:
@@ -139,25 +139,25 @@ class Pod:
 
         Pod-level requests win (``PodRequests``).
         """
-        of_containers = self._most(lambda container: container.requests)
+        of_containers = self._peak(lambda container: container.requests)
         return _sum({**of_containers, **self.pod_requests}, self.overhead)
 
-    def _most(self, amounts: Callable[[Container], Amounts]) -> dict[ResourceName, int]:
+    def _peak(self, amounts: Callable[[Container], Amounts]) -> dict[ResourceName, int]:
         """Return the most of each resource that the containers need at a time.
 
         That is the sum over app containers and sidecars, or, if it is larger, the amount of an init container
         plus that of the sidecars before it.
         """
         running: dict[ResourceName, int] = {}
-        hungriest: dict[ResourceName, int] = {}
+        init_peak: dict[ResourceName, int] = {}
         for container in self.init_containers:
             needed = _sum(running, amounts(container))
             if container.kind is ContainerKind.SIDECAR:
                 running = needed
-            hungriest = _larger(hungriest, needed)
+            init_peak = _larger(init_peak, needed)
         for container in self.containers:
             running = _sum(running, amounts(container))
-        return _larger(hungriest, running)
+        return _larger(init_peak, running)
 
 
 def _qos_of(containers: Iterable[Container]) -> QosClass:
