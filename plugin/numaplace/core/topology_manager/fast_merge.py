@@ -129,7 +129,7 @@ class _Merging:
         by_rising_mask = [equals[mask] for mask in sorted(equals)]
         if not structural.preferred and not self._exact:
             return best_of(by_rising_mask, criteria)
-        levels, meeting = self._walked(preferred=structural.preferred)
+        levels, meeting = self._terms_and_meeting(preferred=structural.preferred)
         aim = Aim(frozenset(equals), (structural.mask or 0).bit_count(), self._default_mask)
         walk = Walk(levels, meeting, aim=aim, strategy=criteria.strategy)
         try:
@@ -137,7 +137,7 @@ class _Merging:
         except OutOfStepsError:
             return best_of(by_rising_mask, criteria)
 
-    def _walked(self, *, preferred: bool) -> tuple[Sequence[Sequence[Term]], Meeting]:
+    def _terms_and_meeting(self, *, preferred: bool) -> tuple[Sequence[Sequence[Term]], Meeting]:
         return (self._preferred, AGREEMENT) if preferred else (self._all, INTERSECTION)
 
     def _terms(self, meeting: Meeting) -> list[list[Term]]:

@@ -31,22 +31,24 @@ def first_by_superset(levels: Sequence[Sequence[Term]], *, nodes: Sequence[int])
     ascending order, at most ``MAX_NODES``.
     """
     masks = _all_masks(nodes)
-    place = {mask: index for index, mask in enumerate(masks)}
+    index_of = {mask: index for index, mask in enumerate(masks)}
     common = [masks[-1]] * len(masks)
     points, weights = [0] * len(masks), [0] * len(masks)
     for terms in levels:
-        firsts = _first_containing(terms, place)
+        firsts = _first_containing(terms, index_of)
         # One more term for the masks that no hint contains: it leaves no common node.
-        closed = [*terms, Term(0, 0, 0)]
-        picked = [closed[index] for index in firsts]
+        padded = [*terms, Term(0, 0, 0)]
+        picked = [padded[index] for index in firsts]
         common = list(map(and_, common, (term.key for term in picked)))
         points = list(map(add, points, (term.points for term in picked)))
         weights = list(map(add, weights, (term.weight for term in picked)))
-    come = [mask == met for mask, met in zip(masks, common, strict=True)]
+    is_reachable = [mask == met for mask, met in zip(masks, common, strict=True)]
     if any(met & mask == mask != met for mask, met in zip(masks, common, strict=True)):
-        come = [count > 0 for count in _combinations_of(levels, place)]
+        is_reachable = [count > 0 for count in _combinations_of(levels, index_of)]
     return {
-        mask: Sums(points[index], weights[index]) for index, mask in enumerate(masks) if mask and come[index]
+        mask: Sums(points[index], weights[index])
+        for index, mask in enumerate(masks)
+        if mask and is_reachable[index]
     }
 
 
@@ -58,22 +60,22 @@ def _all_masks(nodes: Iterable[int]) -> list[int]:
     return masks
 
 
-def _first_containing(terms: Sequence[Term], place: dict[int, int]) -> list[int]:
+def _first_containing(terms: Sequence[Term], index_of: dict[int, int]) -> list[int]:
     """Return, per mask, the position of the first term that contains it; the number of terms if none does."""
-    firsts = [len(terms)] * len(place)
+    firsts = [len(terms)] * len(index_of)
     for index, term in enumerate(terms):
-        at = place[term.key]
+        at = index_of[term.key]
         firsts[at] = min(firsts[at], index)
     return _over_supersets(firsts, min)
 
 
-def _combinations_of(levels: Sequence[Sequence[Term]], place: dict[int, int]) -> list[int]:
+def _combinations_of(levels: Sequence[Sequence[Term]], index_of: dict[int, int]) -> list[int]:
     """Return, per mask, the number of combinations that merge to exactly this mask."""
-    containing = [1] * len(place)
+    containing = [1] * len(index_of)
     for terms in levels:
-        counts = [0] * len(place)
+        counts = [0] * len(index_of)
         for term in terms:
-            counts[place[term.key]] += 1
+            counts[index_of[term.key]] += 1
         containing = list(map(mul, containing, _over_supersets(counts, add)))
     return _over_supersets(containing, sub)
 

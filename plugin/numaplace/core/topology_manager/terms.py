@@ -81,7 +81,7 @@ class Meeting(Protocol):
     def meet(self, a: int, b: int) -> int:
         """Return the merged key, or ``NO_KEY`` if the keys do not meet."""
 
-    def improve(self, best: Best, term: Term, rest: Best) -> None:
+    def improve(self, best: Best, term: Term, later: Best) -> None:
         """Combine the term with each entry of ``later``, and keep in ``best`` the most points for each key.
 
         ``term.points`` is added with whichever sign it has. Callers must ignore an entry for ``NO_KEY``.
@@ -90,7 +90,7 @@ class Meeting(Protocol):
     def leads_to(self, key: int, aim: Aim) -> bool:
         """Return whether the key may still merge to a mask of ``aim``. It may err only by returning true."""
 
-    def first(self, terms: Sequence[Term], rest: Table) -> Table:
+    def first(self, terms: Sequence[Term], later: Table) -> Table:
         """Return the table for one resource's ``terms``, followed by the resources of the table ``later``."""
 
 
@@ -107,11 +107,11 @@ class Intersection:
     def meet(self, a: int, b: int) -> int:
         return a & b
 
-    def improve(self, best: Best, term: Term, rest: Best) -> None:
+    def improve(self, best: Best, term: Term, later: Best) -> None:
         key, points, _ = term
         known = best.get
-        for other, rest_points in rest.items():
-            met, value = key & other, points + rest_points
+        for other, later_points in later.items():
+            met, value = key & other, points + later_points
             if value > known(met, value - 1):
                 best[met] = value
 
@@ -119,17 +119,17 @@ class Intersection:
         """Accept the masks of ``aim``, and all wider keys, because those may contain one of them."""
         return key & aim.default_mask in aim.masks or key.bit_count() > aim.width
 
-    def first(self, terms: Sequence[Term], rest: Table) -> Table:
+    def first(self, terms: Sequence[Term], later: Table) -> Table:
         table: Table = {NO_KEY: Sums(0, 0)}
         for key, points, weight in _distinct(terms):
             # We know beforehand which masks this key can add, and usually find them all early in the loop.
-            missing = {mask for mask in _submasks(key, rest) if mask not in table}
+            missing = {mask for mask in _submasks(key, later) if mask not in table}
             if not missing:
                 continue
-            for other, (rest_points, rest_weight) in rest.items():
+            for other, (later_points, later_weight) in later.items():
                 met = key & other
                 if met in missing:
-                    table[met] = Sums(points + rest_points, weight + rest_weight)
+                    table[met] = Sums(points + later_points, weight + later_weight)
                     missing.discard(met)
                     if not missing:
                         break
@@ -154,23 +154,23 @@ class Agreement:
             return b
         return a if b == ANY_KEY else NO_KEY
 
-    def improve(self, best: Best, term: Term, rest: Best) -> None:
-        for other in self._partners(term.key, rest):
-            met, value = self.meet(term.key, other), term.points + rest[other]
+    def improve(self, best: Best, term: Term, later: Best) -> None:
+        for other in self._partners(term.key, later):
+            met, value = self.meet(term.key, other), term.points + later[other]
             best[met] = max(best.get(met, value), value)
 
     def leads_to(self, key: int, aim: Aim) -> bool:
         """Accept the masks and any node."""
         return key == ANY_KEY or key & aim.default_mask in aim.masks
 
-    def first(self, terms: Sequence[Term], rest: Table) -> Table:
-        rank = {key: position for position, key in enumerate(rest)}
+    def first(self, terms: Sequence[Term], later: Table) -> Table:
+        rank = {key: position for position, key in enumerate(later)}
         table: Table = {}
         for key, points, weight in _distinct(terms):
-            for other in sorted(self._partners(key, rest), key=rank.__getitem__):
+            for other in sorted(self._partners(key, later), key=rank.__getitem__):
                 met = self.meet(key, other)
                 if met not in table:
-                    table[met] = Sums(points + rest[other].points, weight + rest[other].weight)
+                    table[met] = Sums(points + later[other].points, weight + later[other].weight)
         return table
 
     def _partners(self, key: int, keys: Collection[int]) -> Iterable[int]:
@@ -190,14 +190,14 @@ def _distinct(terms: Iterable[Term]) -> Iterable[Term]:
     return first.values()
 
 
-def _submasks(key: int, rest: Table) -> Iterable[int]:
+def _submasks(key: int, later: Table) -> Iterable[int]:
     """Return the masks that ``key`` can merge to, or a superset of them.
 
     These are its non-empty submasks, or its intersections with the keys of ``later`` if there are fewer of
     those.
     """
-    if 1 << key.bit_count() > len(rest):
-        yield from {key & other for other in rest}
+    if 1 << key.bit_count() > len(later):
+        yield from {key & other for other in later}
         return
     mask = key
     while mask:

@@ -164,17 +164,17 @@ class Walk:
         """Return, for each resource, the ``Tail`` of the resources after it."""
         tails: list[Tail] = [{0: {ANY_KEY: 0}}]
         for terms in reversed(self._levels[1:]):
-            tails.append(self._longer(terms, tails[-1]))
+            tails.append(self._prepend_resource(terms, tails[-1]))
         return tails[::-1]
 
-    def _longer(self, terms: Sequence[Term], rest: Tail) -> Tail:
+    def _prepend_resource(self, terms: Sequence[Term], later: Tail) -> Tail:
         distinct: dict[tuple[int, int], Term] = {}
         for term in terms:
             at = term.key, term.weight
             distinct[at] = max(distinct.get(at, term), term)
         tail: Tail = {}
         for term in distinct.values():
-            for weight, best in rest.items():
+            for weight, best in later.items():
                 self._meeting.improve(tail.setdefault(term.weight + weight, {}), term, best)
         return {
             weight: {

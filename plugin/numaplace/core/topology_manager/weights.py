@@ -115,7 +115,7 @@ def _split(entry: str) -> tuple[str, int]:
     if not name:
         raise _EntryError(entry, "the resource name is empty")
     if not _DIGITS.fullmatch(value):
-        raise _EntryError(entry, _why_not(value))
+        raise _EntryError(entry, _weight_problem(value))
     digits = value.lstrip("0") or "0"
     # Check the length first, because int() raises its own error for thousands of digits.
     if len(digits) > len(str(MAX_WEIGHT)):
@@ -147,7 +147,7 @@ def _in_range(entry: str, weight: int) -> int:
     return weight
 
 
-def _why_not(value: str) -> str:
+def _weight_problem(value: str) -> str:
     if not value:
         return "the weight is empty"
     if _NEGATIVE.fullmatch(value):
