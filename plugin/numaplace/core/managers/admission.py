@@ -110,7 +110,7 @@ def admit(
     decisions: list[Decision] = []
     affinities: dict[str, Hint] = {}
 
-    def refused(reason: str, message: str, error: AllocationError | None = None) -> Outcome:
+    def rejected(reason: str, message: str, error: AllocationError | None = None) -> Outcome:
         return Outcome(
             admitted=False,
             reason=reason,
@@ -125,7 +125,7 @@ def admit(
         decision = _decide("", [one.pod_hints(pod) for one in providers], merge)
         decisions.append(decision)
         if not decision.result.admit:
-            return refused(TOPOLOGY_AFFINITY_ERROR, TOPOLOGY_AFFINITY_MESSAGE)
+            return rejected(TOPOLOGY_AFFINITY_ERROR, TOPOLOGY_AFFINITY_MESSAGE)
         affinity = decision.result.hint
     for container in pod.in_order:
         if merge is not None and scope is Scope.CONTAINER:
@@ -133,7 +133,7 @@ def admit(
             decision = _decide(container.name, hints, merge)
             decisions.append(decision)
             if not decision.result.admit:
-                return refused(TOPOLOGY_AFFINITY_ERROR, TOPOLOGY_AFFINITY_MESSAGE)
+                return rejected(TOPOLOGY_AFFINITY_ERROR, TOPOLOGY_AFFINITY_MESSAGE)
             affinity = decision.result.hint
         affinities[container.name] = affinity
         try:
@@ -141,11 +141,11 @@ def admit(
                 provider.allocate(pod, container, affinity)
         except AllocationError as error:
             if error.out_of:
-                return refused(f"OutOf{error.out_of}", str(error), error)
+                return rejected(f"OutOf{error.out_of}", str(error), error)
             if error.reason in OWN_REASONS:
-                return refused(error.reason, str(error), error)
+                return rejected(error.reason, str(error), error)
             message = f"Allocate failed due to {error}, which is unexpected"
-            return refused(UNEXPECTED_ADMISSION_ERROR, message, error)
+            return rejected(UNEXPECTED_ADMISSION_ERROR, message, error)
     return Outcome(admitted=True, decisions=tuple(decisions), affinities=affinities)
 
 

@@ -133,8 +133,10 @@ def device_hints(
         return {mask: len(group & ids) for mask, group in groups.items()}
 
     amounts = [per_group(ids) for ids in (request.available, table.healthy, table.healthy & request.in_use)]
-    bound = [mask for mask, group in groups.items() for id_ in group & request.reusable if table[id_].nodes]
-    still_needed = request.size - len(bound)
+    reused_masks = [
+        mask for mask, group in groups.items() for id_ in group & request.reusable if table[id_].nodes
+    ]
+    still_needed = request.size - len(reused_masks)
     holding = (
         mask for mask in masks if sum(len(groups[one]) for one in groups if one & mask) >= request.size
     )
@@ -143,7 +145,7 @@ def device_hints(
     def hints(first: Sequence[int]) -> Iterator[Hint]:
         available, healthy, allocated = (_counts(amount, first) for amount in amounts)
         for mask in first:
-            if available[mask] >= still_needed and all(mask & one for one in bound):
+            if available[mask] >= still_needed and all(mask & one for one in reused_masks):
                 yield Hint(
                     mask, mask.bit_count() == narrowest, utilization_score(healthy[mask], allocated[mask])
                 )

@@ -110,7 +110,7 @@ def _touches(nodes: tuple[int, ...], affinity: int) -> bool:
     return any(node >= 0 and affinity >> node & 1 for node in nodes)
 
 
-class _Taking:
+class _TakenDevices:
     """The devices taken so far."""
 
     def __init__(self, size: int, pick: PickOrder) -> None:
@@ -171,7 +171,7 @@ def devices_to_allocate(
     healthy = _healthy_devices(request)
     if request.held is not None or request.size == 0:
         return NO_DEVICES
-    taking = _Taking(request.size, pick)
+    taking = _TakenDevices(request.size, pick)
     if taking.take(request.reusable):
         return frozenset(taking.taken)
     available = healthy - request.in_use - taking.taken
@@ -185,7 +185,7 @@ def devices_to_allocate(
 
 
 def _take_available(
-    taking: _Taking, available: frozenset[DeviceId], *, request: AllocationRequest, pick: PickOrder
+    taking: _TakenDevices, available: frozenset[DeviceId], *, request: AllocationRequest, pick: PickOrder
 ) -> Generator[PreferredCall, Sequence[DeviceId] | None, None]:
     """Take what is still needed from ``available``, which holds enough."""
     split = filter_by_affinity(available, request.devices or {}, affinity=request.affinity)

@@ -149,7 +149,7 @@ class Accumulator:
             return
         self._take_whole([one for one in self.sorted_numa() if level[one] & ~free == 0], level)
 
-    def _free_ones(self, ids: Iterable[int], level: Level, *, average: int) -> list[int]:
+    def _free_units(self, ids: Iterable[int], level: Level, *, average: int) -> list[int]:
         """Return the free sockets or cores (``isSocketFree``, ``isCoreFree``)."""
         free = self.free
         if self.since_1_38:
@@ -160,7 +160,7 @@ class Accumulator:
         level, size = self.topology.sockets, self.topology.cpus_per_socket
         if self._needs_less_than_any(level):
             return
-        self._take_whole(self._free_ones(self.sorted_sockets(), level, average=size), level)
+        self._take_whole(self._free_units(self.sorted_sockets(), level, average=size), level)
 
     def _take_full_uncore(self) -> None:
         level, free = self.topology.uncore, self.free
@@ -169,7 +169,7 @@ class Accumulator:
     def take_full_cores(self) -> None:
         """Take whole cores (``takeFullCores``)."""
         level, size = self.topology.cores, self.topology.cpus_per_core
-        self._take_whole(self._free_ones(self.sorted_cores(), level, average=size), level)
+        self._take_whole(self._free_units(self.sorted_cores(), level, average=size), level)
 
     def take_uncore(self) -> None:
         """Take whole last-level caches, then the rest from one cache if it fits (``takeUncoreCache``)."""

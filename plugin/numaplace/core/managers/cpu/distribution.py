@@ -34,7 +34,7 @@ from numaplace.util.errors import AllocationError
 
 
 @dataclass(frozen=True, slots=True)
-class _Ask:
+class _Request:
     """The request. ``numas`` are the NUMA nodes in search order, and ``free`` has their free CPUs as bits."""
 
     wanted: int
@@ -60,18 +60,22 @@ class _Kept:
 
     indices: tuple[int, ...] = ()
 
-    def follow(self, walked: tuple[int, ...]) -> None:
-        """Overwrite the subset, as happens to upstream's slice, when the search reaches ``walked``."""
-        if self.indices and walked[: _own(len(walked))] == self.indices[: _own(len(walked))]:
-            self.indices = walked
+    def follow(self, current: tuple[int, ...]) -> None:
+        """Overwrite the subset, as happens to upstream's slice, when the search reaches ``current``."""
+        if (
+            self.indices
+            and current[: _shared_prefix_length(len(current))]
+            == self.indices[: _shared_prefix_length(len(current))]
+        ):
+            self.indices = current
 
 
-def _own(size: int) -> int:
+def _shared_prefix_length(size: int) -> int:
     """Return the length of the prefix that subsets of this size must have in common to share storage."""
-    own = 1
-    while own < size:
-        own *= 2
-    return own // 2 + 1 if size > 1 else size
+    capacity = 1
+    while capacity < size:
+        capacity *= 2
+    return capacity // 2 + 1 if size > 1 else size
 
 
 @dataclass(slots=True)
@@ -116,7 +120,7 @@ def take_by_topology_distributed(
     if acc.failed:
         raise too_few(wanted, available.bit_count())
     numas = acc.sorted_numa()
-    ask = _Ask(
+    request = _Request(
         wanted,
         group,
         align_by_socket,
@@ -125,9 +129,9 @@ def take_by_topology_distributed(
         since_1_38,
     )
     for size in _widths(acc, group, hint_width=hint_width if since_1_38 else 0):
-        best = _best_of_width(topology, ask, size)
+        best = _best_of_width(topology, request, size)
         if best.combo.indices:
-            return _carry_out(acc, ask, best, spread=spread)
+            return _take_cpus(acc, request, best, spread=spread)
     return packed()
 
 
@@ -142,66 +146,66 @@ def _widths(acc: Accumulator, group: int, *, hint_width: int) -> Iterable[int]:
     return range(hint_width if fewest < hint_width <= most else fewest, most + 1)
 
 
-def _best_of_width(topology: CpuTopology, ask: _Ask, size: int) -> _Best:
+def _best_of_width(topology: CpuTopology, request: _Request, size: int) -> _Best:
     best = _Best()
-    for indices in combinations(range(len(ask.numas)), size):
-        if not ask.since_1_38:
+    for indices in combinations(range(len(request.numas)), size):
+        if not request.since_1_38:
             best.combo.follow(indices)
-        if best.balance == 0 and (not ask.align_by_socket or best.in_one_socket):
+        if best.balance == 0 and (not request.align_by_socket or best.in_one_socket):
             break
-        combo = [ask.numas[index] for index in indices]
-        outcome = _weigh(ask, combo)
+        combo = [request.numas[index] for index in indices]
+        outcome = _evaluate(request, combo)
         if outcome is None:
             continue
         balance, remainder = outcome
-        in_one_socket = ask.align_by_socket and len(topology.sockets_of(combo)) <= 1
+        in_one_socket = request.align_by_socket and len(topology.sockets_of(combo)) <= 1
         better = balance < best.balance
-        if ask.align_by_socket and in_one_socket != best.in_one_socket:
+        if request.align_by_socket and in_one_socket != best.in_one_socket:
             better = in_one_socket
         if better:
             best = _Best(balance, in_one_socket, _Kept(indices), remainder)
     return best
 
 
-def _weigh(ask: _Ask, combo: Sequence[int]) -> tuple[float, tuple[int, ...]] | None:
+def _evaluate(request: _Request, combo: Sequence[int]) -> tuple[float, tuple[int, ...]] | None:
     """Return the set's ``balance`` and ``remainder`` (see ``_Best``), or None if it has too few CPUs."""
     bits = groups = 0
     for numa in combo:
-        bits |= ask.free[numa]
-        groups += ask.free[numa].bit_count() // ask.group
-    if bits.bit_count() < ask.wanted or groups * ask.group < ask.wanted:
+        bits |= request.free[numa]
+        groups += request.free[numa].bit_count() // request.group
+    if bits.bit_count() < request.wanted or groups * request.group < request.wanted:
         return None
-    share = ask.even_share(combo, capped=ask.align_by_socket)
-    if any(ask.free[numa].bit_count() < share for numa in combo):
+    share = request.even_share(combo, capped=request.align_by_socket)
+    if any(request.free[numa].bit_count() < share for numa in combo):
         return None
-    left = {numa: ask.free[numa].bit_count() for numa in ask.numas}
+    left = {numa: request.free[numa].bit_count() for numa in request.numas}
     for numa in combo:
         left[numa] -= share
-    remainder = ask.wanted - share * len(combo)
+    remainder = request.wanted - share * len(combo)
     if remainder == 0:
         return standard_deviation(left.values()), ()
-    return _best_remainder(left, combo, remainder=remainder, ask=ask)
+    return _best_remainder(left, combo, remainder=remainder, request=request)
 
 
 def _best_remainder(
-    left: dict[int, int], combo: Sequence[int], *, remainder: int, ask: _Ask
+    left: dict[int, int], combo: Sequence[int], *, remainder: int, request: _Request
 ) -> tuple[float, tuple[int, ...]]:
     """Return the balance of the best subset to take the remainder from, and that subset (see ``_Kept``)."""
-    group = ask.group
-    givers = [numa for numa in combo if left[numa] >= group]
+    group = request.group
+    providers = [numa for numa in combo if left[numa] >= group]
     best, found = math.inf, _Kept()
-    for size in range(len(givers), 0, -1):
-        for indices in combinations(range(len(givers)), size):
-            if len(found.indices) == size and not ask.since_1_38:
+    for size in range(len(providers), 0, -1):
+        for indices in combinations(range(len(providers)), size):
+            if len(found.indices) == size and not request.since_1_38:
                 found.follow(indices)
-            subset = [givers[index] for index in indices]
-            unit = group if ask.since_1_38 else 1
+            subset = [providers[index] for index in indices]
+            unit = group if request.since_1_38 else 1
             if sum(left[numa] // unit for numa in subset) * unit < remainder:
                 continue
             balance = _balance_after(left, subset, remainder=remainder, group=group)
             if balance < best:
                 best, found = balance, _Kept(indices)
-    return best, tuple(givers[index] for index in found.indices)
+    return best, tuple(providers[index] for index in found.indices)
 
 
 def _balance_after(left: dict[int, int], subset: Sequence[int], *, remainder: int, group: int) -> float:
@@ -220,27 +224,27 @@ def _balance_after(left: dict[int, int], subset: Sequence[int], *, remainder: in
     return standard_deviation(after.values())
 
 
-def _carry_out(acc: Accumulator, ask: _Ask, best: _Best, *, spread: bool) -> int:
+def _take_cpus(acc: Accumulator, request: _Request, best: _Best, *, spread: bool) -> int:
     """Take the even shares, then the remainder group by group."""
-    combo = [ask.numas[index] for index in best.combo.indices]
-    share = ask.even_share(combo, capped=True)
+    combo = [request.numas[index] for index in best.combo.indices]
+    share = request.even_share(combo, capped=True)
     for numa in combo:
         acc.take(_packed_or_nothing(acc, numa, wanted=share, spread=spread))
-    remainder = ask.wanted - share * len(combo)
+    remainder = request.wanted - share * len(combo)
     while remainder > 0:
         before = remainder
         for numa in best.remainder:
             if remainder == 0:
                 break
-            if (acc.free & acc.topology.numa[numa]).bit_count() < ask.group:
+            if (acc.free & acc.topology.numa[numa]).bit_count() < request.group:
                 continue
-            acc.take(_packed_or_nothing(acc, numa, wanted=ask.group, spread=spread))
-            remainder -= ask.group
+            acc.take(_packed_or_nothing(acc, numa, wanted=request.group, spread=spread))
+            remainder -= request.group
         if remainder == before:
             raise endless(remainder)
     if acc.needed:
         raise AllocationError(
-            f"distributing {ask.wanted} CPUs went wrong by {acc.needed}", reason=CpuRefusal.MISCOUNTED
+            f"distributing {request.wanted} CPUs went wrong by {acc.needed}", reason=CpuRefusal.MISCOUNTED
         )
     return acc.result
 

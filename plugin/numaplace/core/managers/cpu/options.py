@@ -96,11 +96,11 @@ def parse_cpu_options(
                 f"CPU Manager policy option {name!r}: invalid value {text!r}: must be true or false"
             )
         parsed = replace(parsed, **{option.field: BOOLEANS[text]})
-    _refuse_conflicts(parsed)
+    _check_conflicts(parsed)
     return parsed
 
 
-def _refuse_conflicts(options: CpuPolicyOptions) -> None:
+def _check_conflicts(options: CpuPolicyOptions) -> None:
     for one, other in CONFLICTS:
         if one in options.names and other in options.names:
             raise OptionError(

@@ -202,12 +202,12 @@ class StaticCpuPolicy:
             if mask is not None:
                 aligned = available & self._aligned_bits(mask)
                 chosen = take(aligned, min(wanted, aligned.bit_count()), hint_width=mask.bit_count())
-            rest = take(available & ~chosen, wanted - chosen.bit_count())
+            unaligned = take(available & ~chosen, wanted - chosen.bit_count())
         except AllocationError as error:
             if self.options.since_1_38 and error.reason in (CpuRefusal.TOO_FEW_CPUS, CpuRefusal.NOT_FOUND):
                 error.out_of = CPU
             raise
-        return chosen | rest
+        return chosen | unaligned
 
     def _aligned_bits(self, mask: int) -> int:
         """Return the CPUs that are aligned with the mask (``getAlignedCPUs``)."""

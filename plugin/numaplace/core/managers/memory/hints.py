@@ -88,8 +88,8 @@ def calculate_hints(
     tables = {type_: [node.table(type_) for _, node in sorted(machine.nodes.items())] for type_ in requests}
     for type_, size in requests.items():
         free = capacity.sums_of(table.free for table in tables[type_])
-        again = {mask: bytes_ for (mask, of), bytes_ in reusable.items() if of == type_}
-        fitting = [mask for mask in fitting if (free[mask] + again.get(mask, 0)) % _WRAP >= size]
+        reusable_bytes = {mask: bytes_ for (mask, of), bytes_ in reusable.items() if of == type_}
+        fitting = [mask for mask in fitting if (free[mask] + reusable_bytes.get(mask, 0)) % _WRAP >= size]
     if not fitting:
         return {}
     smallest = width(holding[0])

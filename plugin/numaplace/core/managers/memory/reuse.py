@@ -43,10 +43,10 @@ class Reusable:
         An init container raises the reusable amount to its own size. A sidecar or app container uses it up.
         """
         sizes = dict(self.sizes_of(pod.uid))
-        gives = is_regular_init(pod, container)
+        is_init = is_regular_init(pod, container)
         for block in blocks:
             key = (mask_of(block.nodes), block.type)
-            if gives:
+            if is_init:
                 sizes[key] = max(sizes.get(key, 0), block.size_bytes)
             elif key in sizes:
                 sizes[key] = max(0, sizes[key] - block.size_bytes)

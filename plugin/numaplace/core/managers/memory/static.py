@@ -118,7 +118,7 @@ class StaticMemoryPolicy:
             {**state.assigned, key: blocks}, pod, container=container, blocks=blocks
         )
         return MemoryState(
-            machine=_taken(state, pod, mask=mask, blocks=blocks),
+            machine=_machine_after(state, pod, mask=mask, blocks=blocks),
             assigned=assigned,
             reusable=state.reusable.after(pod, container, blocks),
         )
@@ -131,8 +131,8 @@ class StaticMemoryPolicy:
         machine = state.machine
         for block in blocks:
             machine = machine.release(block)
-        rest = {key: held for key, held in state.assigned.items() if key != (uid, container)}
-        return replace(state, machine=machine, assigned=rest)
+        remaining = {key: held for key, held in state.assigned.items() if key != (uid, container)}
+        return replace(state, machine=machine, assigned=remaining)
 
     def blocks(self, state: MemoryState, uid: PodUid, container: str) -> tuple[MemoryBlock, ...]:
         """Return the container's memory (``GetMemory``).
@@ -168,14 +168,14 @@ class StaticMemoryPolicy:
             found = self._extended_hint(state, pod, requests=requests, mask=mask)
             if preferred and not found.preferred:
                 raise AllocationError(
-                    f"NUMA {_named(mask)} has too little free memory, and no set of the preferred width "
+                    f"NUMA {_numbers(mask)} has too little free memory, and no set of the preferred width "
                     "includes it and has enough",
                     reason=MemoryRefusal.NO_PREFERRED_EXTENSION,
                 )
             mask = found.mask or 0
         if state.machine.violates_groups(mask):
             raise AllocationError(
-                f"NUMA {_named(mask)} cannot form a group: one of these nodes has an allocation of its own "
+                f"NUMA {_numbers(mask)} cannot form a group: one of these nodes has an allocation of its own "
                 "or in another group",
                 reason=MemoryRefusal.VIOLATES_GROUPS,
             )
@@ -195,7 +195,7 @@ class StaticMemoryPolicy:
         found = best_hint([hint for hint in hints if is_subset(mask, hint.mask or 0)])
         if found is None:
             raise AllocationError(
-                f"NUMA {_named(mask)} has too little free memory, and no set that includes it has enough",
+                f"NUMA {_numbers(mask)} has too little free memory, and no set that includes it has enough",
                 reason=MemoryRefusal.NO_EXTENSION,
             )
         return found
@@ -209,7 +209,9 @@ class PartialMemoryPolicy(StaticMemoryPolicy):
         return super().allocate(state, pod, container, Hint(mask or None, affinity.preferred))
 
 
-def _taken(state: MemoryState, pod: Pod, *, mask: int, blocks: Iterable[MemoryBlock]) -> MachineMemory:
+def _machine_after(
+    state: MemoryState, pod: Pod, *, mask: int, blocks: Iterable[MemoryBlock]
+) -> MachineMemory:
     """Return the machine after allocating the blocks, less the memory that the pod can reuse."""
     reusable = state.reusable.sizes_of(pod.uid)
     machine = state.machine
@@ -219,7 +221,7 @@ def _taken(state: MemoryState, pod: Pod, *, mask: int, blocks: Iterable[MemoryBl
     return machine
 
 
-def _named(mask: int) -> str:
+def _numbers(mask: int) -> str:
     return ",".join(map(str, nodes_of(mask)))
 
 
