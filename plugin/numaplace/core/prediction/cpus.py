@@ -41,8 +41,8 @@ def cpus_ahead(
         cpus = policy.allocate(state, pod, found, ANY_NODE).cpus(pod.uid, container)
     except AllocationError:
         return 0
-    home = topology.node_of_cpu()
-    return mask_of({home[cpu] for cpu in cpus or () if cpu in home})
+    node_of_cpu = topology.node_of_cpu()
+    return mask_of({node_of_cpu[cpu] for cpu in cpus or () if cpu in node_of_cpu})
 
 
 def _takes_long(policy: CpuPolicy) -> bool:

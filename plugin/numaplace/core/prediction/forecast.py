@@ -168,7 +168,9 @@ class Forecast:
             return False
         if self._by_socket or not self.preferred.holds_memory(unit.memory):
             return True
-        return self._node.policy == PolicyName.BEST_EFFORT and self._common(unit, withheld)[0] == NO_MASK
+        return (
+            self._node.policy == PolicyName.BEST_EFFORT and self._common_masks(unit, withheld)[0] == NO_MASK
+        )
 
     def _criteria(self, options: PolicyOptions) -> Criteria:
         return criteria_for(
@@ -182,7 +184,7 @@ class Forecast:
             return NEVER
         if self._by_socket or not self.preferred.holds_memory(unit.memory):
             return self._plain(unit, withheld, options)
-        masks, loose = self._common(unit, withheld)
+        masks, without_topology = self._common_masks(unit, withheld)
         everywhere = self._node.topology.mask
         if masks is None:
             return Prediction(admitted=True, mask=None if self._single else everywhere, preferred=True)
@@ -194,25 +196,25 @@ class Forecast:
         if self._single and mask == everywhere:
             return Prediction(admitted=True, preferred=True)
         full = self._full_amounts(unit)
-        if loose:
-            full = {resource: amount for resource, amount in full.items() if resource not in loose}
+        if without_topology:
+            full = {resource: amount for resource, amount in full.items() if resource not in without_topology}
         return Prediction(admitted=True, mask=mask, preferred=True, aligned=full)
 
-    def _common(self, unit: Request, withheld: Withheld) -> tuple[Offer, list[ResourceName]]:
+    def _common_masks(self, unit: Request, withheld: Withheld) -> tuple[Offer, list[ResourceName]]:
         """Return the masks that all resources prefer, and the device resources without topology."""
         common = self._fixed_offer(unit)
-        loose = []
+        without_topology = []
         for resource, size in unit.devices:
             if resource not in self.state.devices:
                 continue
             offer = self.preferred.devices(resource, size, withheld=withheld.get(resource, 0))
             if offer is None:
-                loose.append(resource)
+                without_topology.append(resource)
             else:
                 common = offer if common is None else common & offer
         if self._single and common:
             common &= _SINGLE_NODES
-        return common, loose
+        return common, without_topology
 
     def _fixed_offer(self, unit: Request) -> Offer:
         if unit not in self._fixed:
@@ -223,10 +225,10 @@ class Forecast:
     def _never_fits(self, unit: Request) -> bool:
         """Return whether no mask helps: the node lacks what is requested, or SMT alignment forbids it."""
         if unit not in self._never:
-            self._never[unit] = self._lacks(unit)
+            self._never[unit] = self._lacks_resources(unit)
         return self._never[unit]
 
-    def _lacks(self, unit: Request) -> bool:
+    def _lacks_resources(self, unit: Request) -> bool:
         devices = self.state.devices
         if any(self.preferred.free_devices(one) < size for one, size in unit.devices if one in devices):
             return True
@@ -237,9 +239,9 @@ class Forecast:
             return False
         if self.preferred.free_cpus() < unit.cpus:
             return True
-        return self._static.options.full_pcpus_only and self._smt_refuses(self._static, unit)
+        return self._static.options.full_pcpus_only and self._fails_smt_alignment(self._static, unit)
 
-    def _smt_refuses(self, policy: StaticCpuPolicy, unit: Request) -> bool:
+    def _fails_smt_alignment(self, policy: StaticCpuPolicy, unit: Request) -> bool:
         pod, state = unit.pod(), self.state.cpu
         try:
             if len(pod.containers) == 1 and not policy.options.distribute_across_numa:
@@ -263,9 +265,9 @@ class Forecast:
             return rising[0]
         scores, best = self._scores(unit, tuple(rising)), 0
         self._known_scores[unit] = dict(zip(rising, scores, strict=True))
-        for place, score in enumerate(scores):
+        for index, score in enumerate(scores):
             if score_wins(criteria.strategy, score, over=scores[best]):
-                best = place
+                best = index
         return rising[best]
 
     def _scores(self, unit: Request, masks: tuple[int, ...]) -> list[int]:
@@ -282,8 +284,8 @@ class Forecast:
             names.extend(type_ for type_, _ in unit.memory)
         columns = [(preferred.scores(name, masks), weight_of(name)) for name in names]
         return [
-            weighted_mean([(scores[place], weight) for scores, weight in columns if scores[place] > 0])
-            for place in range(len(masks))
+            weighted_mean([(scores[index], weight) for scores, weight in columns if scores[index] > 0])
+            for index in range(len(masks))
         ]
 
     def _full_amounts(self, unit: Request) -> Mapping[ResourceName, int]:

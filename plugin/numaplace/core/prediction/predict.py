@@ -36,7 +36,7 @@ NOTHING_WITHHELD: Withheld = {}
 
 HOLDER = PodUid("numaplace.holder")
 """A placeholder pod that holds all devices that are already allocated."""
-_STRANGER = PodUid("numaplace.stranger")
+_OTHER_POD = PodUid("numaplace.stranger")
 
 
 class LoadedKubelet:
@@ -81,9 +81,9 @@ class LoadedKubelet:
 
         The init containers of ``pod`` then keep their resources, but no longer restrict the hints.
         """
-        stranger, merge = replace(pod, uid=_STRANGER), self._topology_manager.merge
+        other_pod, merge = replace(pod, uid=_OTHER_POD), self._topology_manager.merge
         providers = self.kubelet.devices, self.cpu, self.memory
-        return merge is None or merge([one.container_hints(stranger, container) for one in providers]).admit
+        return merge is None or merge([one.container_hints(other_pod, container) for one in providers]).admit
 
 
 def _merge_of(node: KubeletModel, options: PolicyOptions) -> Merge | None:

@@ -107,7 +107,7 @@ def rejection_of(outcome: Outcome, pod: Pod, managers: LoadedKubelet | None = No
     container = next((one for one in pod.in_order if one.name == name), None)
     needs = []
     for resource, amount in sorted(amounts_of(pod, container).items(), key=lambda one: _order(one[0])):
-        free, capacity = ({}, {}) if managers is None else _stock(managers, resource, pod, name)
+        free, capacity = ({}, {}) if managers is None else _free_and_capacity(managers, resource, pod, name)
         offered = hints.get(resource)
         if capacity or offered is not None:
             fits = None if offered is None else sorted({h.mask for h in offered if h.preferred and h.mask})
@@ -163,7 +163,9 @@ def _failed(reason: str, needs: Sequence[Need]) -> Iterator[ResourceName]:
             yield need.resource
 
 
-def _stock(managers: LoadedKubelet, resource: ResourceName, pod: Pod, name: str) -> tuple[ByMask, ByMask]:
+def _free_and_capacity(
+    managers: LoadedKubelet, resource: ResourceName, pod: Pod, name: str
+) -> tuple[ByMask, ByMask]:
     """Return the resource's free amounts and its capacity.
 
     Amounts that this container already holds, or can reuse from init containers, count as free.

@@ -105,7 +105,7 @@ def state_of(
     seems to fit, it does so whatever topology is withheld.
     """
     try:
-        _refuse_pod_level(snapshot.pods)
+        _check_no_pod_level(snapshot.pods)
         return ManagersState(
             devices=device_groups(snapshot),
             cpu=_cpu_state(snapshot, cpu),
@@ -119,13 +119,13 @@ def state_of(
 
 def cpu_state_of(snapshot: Snapshot, policy: CpuPolicy) -> CpuState | StateUnknown:
     try:
-        _refuse_pod_level(snapshot.pods)
+        _check_no_pod_level(snapshot.pods)
         return _cpu_state(snapshot, policy)
     except _UnknownError as unknown:
         return StateUnknown(str(unknown))
 
 
-def _refuse_pod_level(pods: Sequence[PodUse]) -> None:
+def _check_no_pod_level(pods: Sequence[PodUse]) -> None:
     """Raise for a pod with pod-level CPUs or memory. The ported managers do not model that alpha feature."""
     for pod in pods:
         of_containers = frozenset[int]().union(*(one.cpus for one in pod.containers))

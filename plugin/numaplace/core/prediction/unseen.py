@@ -36,27 +36,33 @@ def unseen_of(
     ``homes`` has, for each container, the mask of the NUMA nodes on which it may be. ``readmitted`` says that
     the pod may already have been running when the kubelet started.
     """
-    asked = [(one.kind is ContainerKind.INIT, homes[one.name], amounts_of(pod, one)) for one in pod.in_order]
-    for resource in sorted({name for is_init, _, amounts in asked if is_init for name in amounts}):
-        uses = [(is_init, home, amounts[resource]) for is_init, home, amounts in asked if resource in amounts]
+    requested = [
+        (one.kind is ContainerKind.INIT, homes[one.name], amounts_of(pod, one)) for one in pod.in_order
+    ]
+    for resource in sorted({name for is_init, _, amounts in requested if is_init for name in amounts}):
+        uses = [
+            (is_init, home, amounts[resource]) for is_init, home, amounts in requested if resource in amounts
+        ]
         masks = {home for is_init, home, _ in uses if is_init}
         if not is_memory(resource):
-            least = most = _left((is_init, amount) for is_init, _, amount in uses)
+            least = most = _not_reused((is_init, amount) for is_init, _, amount in uses)
             if resource == CPU:
                 # The CPU manager does not prefer reusable CPUs. Only an equal request gets the same ones.
                 pairs = zip_longest(uses, (amount for _, _, amount in uses[1:]))
-                most = sum(amount for (is_init, _, amount), then in pairs if is_init and amount != then)
+                most = sum(
+                    amount for (is_init, _, amount), next_amount in pairs if is_init and amount != next_amount
+                )
             if most and (resource != CPU or isinstance(node.cpu, StaticCpuPolicy)):
                 yield Unseen(resource, union_of(masks), most, least)
         elif isinstance(node.memory, StaticMemoryPolicy):
             for mask in sorted(masks):
                 reused = width(mask) == 1 and not readmitted
                 same = ((init, size) for init, home, size in uses if home == mask and (init or reused))
-                if most := _left(same):
+                if most := _not_reused(same):
                     yield Unseen(resource, mask, most)
 
 
-def _left(uses: Iterable[tuple[bool, int]]) -> int:
+def _not_reused(uses: Iterable[tuple[bool, int]]) -> int:
     """Return the amount that only init containers hold, if each container reuses all that it can.
 
     ``uses`` has a pair for each container, in order: whether it is an init container, and its amount.
@@ -72,7 +78,7 @@ def with_unseen(node: KubeletModel, state: ManagersState, found: Iterable[Unseen
     for one in found:
         certain = one.least if width(one.mask) == 1 else 0
         if certain:
-            state = _taken(node, state, one.resource, nodes_of(one.mask)[0], certain)
+            state = _with_allocated(node, state, one.resource, nodes_of(one.mask)[0], certain)
         if one.most > certain:
             state = replace(state, unseen=(*state.unseen, Unseen(one.resource, one.mask, one.most - certain)))
     return state
@@ -82,11 +88,11 @@ def worst_end(node: KubeletModel, state: ManagersState) -> ManagersState:
     """Return the state in which every ``unseen`` amount is allocated on each NUMA node that it may be on."""
     for one in state.unseen:
         for numa in nodes_of(one.mask):
-            state = _taken(node, state, one.resource, numa, one.most)
+            state = _with_allocated(node, state, one.resource, numa, one.most)
     return replace(state, unseen=())
 
 
-def _taken(
+def _with_allocated(
     node: KubeletModel, state: ManagersState, resource: ResourceName, numa: int, amount: int
 ) -> ManagersState:
     """Allocate the amount on the NUMA node, or all that is free there."""
