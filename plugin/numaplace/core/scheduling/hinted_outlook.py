@@ -55,7 +55,7 @@ def hinted_outlook(
     widths = needed_widths(pod, view.snapshot)
     for taken in _taken_by(arrivals, view):
         prediction = predictor.predict_after(pod, taken)
-        if prediction is None or _leaves_the_choice(prediction, pod, view=view, assigned=assigned):
+        if prediction is None or _hint_has_all_nodes(prediction, pod, view=view, assigned=assigned):
             return None
         if container := _first_loose(prediction, widths):
             break
@@ -86,7 +86,7 @@ def _taken_by(arrivals: Sequence[Arrival], view: NodeView) -> Iterator[list[Unse
         ]
 
 
-def _leaves_the_choice(
+def _hint_has_all_nodes(
     prediction: PodPrediction, pod: Pod, *, view: NodeView, assigned: Collection[ResourceName]
 ) -> bool:
     """Return whether the pod's one hint has all NUMA nodes, so that numaplace chooses as under ``none``.

@@ -65,8 +65,8 @@ def _labelled(room: Room) -> list[ResourceName]:
 
 
 def _unlabelled(room: Room) -> tuple[ResourceName, ...]:
-    rest = room.devices.keys() - _labelled(room)
-    return tuple(sorted(name for name in rest if has_hardware(name)))
+    unlabelled = room.devices.keys() - _labelled(room)
+    return tuple(sorted(name for name in unlabelled if has_hardware(name)))
 
 
 def _avoid_labels(limits: Limits, room: Room, devices: Sequence[ResourceName]) -> dict[str, int]:
@@ -101,5 +101,7 @@ def _are_whole_devices(view: NodeView, resource: ResourceName) -> bool:
     Devices without a NUMA node mostly just grant access to one shared device, such as an RDMA port or
     /dev/fuse.
     """
-    there = view.located.get(resource, NOT_LOCATED)
-    return (any(port.mask for port in there.ports) or there.kind is DeviceKind.GPU) and there.sharing.whole
+    located = view.located.get(resource, NOT_LOCATED)
+    return (
+        any(port.mask for port in located.ports) or located.kind is DeviceKind.GPU
+    ) and located.sharing.whole

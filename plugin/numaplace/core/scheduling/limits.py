@@ -60,7 +60,7 @@ class Limits:
         room = self._room
         with_devices = [n for n in room.nodes if any(room.devices[name].on(n) for name in self._devices)]
         order = room.devices[self._devices[0]].best_order() if self._devices else room.nodes
-        ranked = sorted(with_devices or room.nodes, key=self._roominess, reverse=True)
+        ranked = sorted(with_devices or room.nodes, key=self._rank_by_free, reverse=True)
         possible = [self._of_whole_request(_beginning_with(node, order)) for node in ranked]
         # Links limit only the first NUMA node. That way, a node that has unlinked GPUs next to their NICs
         # still ranks above a node that would split the pod.
@@ -90,7 +90,7 @@ class Limits:
             return {**possible, **dict.fromkeys(room.compute, 0)}
         return possible
 
-    def _roominess(self, node: int) -> list[float]:
+    def _rank_by_free(self, node: int) -> list[float]:
         """Return a NUMA node's rank: its smallest free share of the main resources, then each free amount.
 
         The main resources are the first device resource, CPUs and memory.

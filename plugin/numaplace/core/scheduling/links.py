@@ -21,15 +21,15 @@ from numaplace.core.model.names import Ids
 class FreeLinks:
     """The free GPUs of a resource with links. ``aligns`` says that a policy confines pods to NUMA nodes."""
 
-    def __init__(self, own: Located, free: Ids, *, aligns: bool) -> None:
-        self._links, self._by_mask, self._free = own.links, own.by_mask, free
+    def __init__(self, located: Located, free: Ids, *, aligns: bool) -> None:
+        self._links, self._by_mask, self._free = located.links, located.by_mask, free
         # Bridges are learned only from a plugin that chooses by links.
-        self._links_first = bool(own.bridges.known) and not aligns
+        self._links_first = bool(located.bridges.known) and not aligns
 
     @property
     def limit(self) -> int | None:
         """The largest request that stays linked, if links come first and a larger request would fit."""
-        doubtful = (size - 1 for size in (3, 4) if self._may_pass_over_a_pair(size))
+        doubtful = (size - 1 for size in (3, 4) if self._may_skip_a_pair(size))
         limit = min([self._links.limit(self._free), *doubtful])
         return limit if self._links_first and limit < len(self._free) else None
 
@@ -59,7 +59,7 @@ class FreeLinks:
         for pool, count in pools:
             self._free -= self._links.best_fit(pool & self._free, count, free=self._free)
 
-    def _may_pass_over_a_pair(self, size: int) -> bool:
+    def _may_skip_a_pair(self, size: int) -> bool:
         """Return whether NVIDIA's plugin may give the pod unpaired GPUs, although enough pairs are free.
 
         It divides all free GPUs into sets of that size, and a pair scores as much in the remainder as in the

@@ -59,9 +59,9 @@ class Room:
         self.stocks = self.devices | self.compute
         self._aligns = _aligns(view)
         self.links = {
-            name: FreeLinks(own, _free_ids(snapshot, name), aligns=self._aligns)
-            for name, own in view.located.items()
-            if name in snapshot.device_states and own.links.tiers
+            name: FreeLinks(located_resource, _free_ids(snapshot, name), aligns=self._aligns)
+            for name, located_resource in view.located.items()
+            if name in snapshot.device_states and located_resource.links.tiers
         }
         for arrival in arrivals:
             known = claims.pods.get(arrival.pod.key)

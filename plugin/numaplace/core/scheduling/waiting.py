@@ -198,11 +198,11 @@ class _Rule:
                 yield {**layout, **{nic: self._nearest(nic, layout[gpus[0]]) for nic in nics}}
 
     def _nearest(self, resource: ResourceName, origins: _Nodes) -> _Nodes:
-        homes = [node for node, usage in self._snapshot.per_node(resource).items() if usage.allocatable]
+        numa_nodes = [node for node, usage in self._snapshot.per_node(resource).items() if usage.allocatable]
         distance, found = self._snapshot.topology.distance, set[int]()
         for origin in origins:
-            least = min(distance(origin, home) for home in homes)
-            found.update(home for home in homes if distance(origin, home) == least)
+            least = min(distance(origin, numa_node) for numa_node in numa_nodes)
+            found.update(numa_node for numa_node in numa_nodes if distance(origin, numa_node) == least)
         return tuple(sorted(found))
 
 
