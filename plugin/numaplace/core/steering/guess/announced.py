@@ -45,7 +45,7 @@ def invalidates(
     tried = frozenset(unit for request in requests for unit in _units(managed_part(request, node), node))
     named = frozenset(resource for unit in tried for resource in unit.total)
     found = {unit for pod in pods for unit in _units(managed_part(request_of(pod, node.scope), node), node)}
-    if any(_takes_unseen(unit, node.steerable, named) for unit in found):
+    if any(_uses_resources_without_call(unit, node.steerable, named) for unit in found):
         return True
     return any(_is_harmed(unit, node, state, withheld) for unit in found - tried)
 
@@ -54,7 +54,7 @@ def _units(request: Request, node: KubeletModel) -> Iterator[Request]:
     return (unit for unit in request.units(node.scope) if unit.total)
 
 
-def _takes_unseen(
+def _uses_resources_without_call(
     unit: Request, steerable: AbstractSet[ResourceName], named: AbstractSet[ResourceName]
 ) -> bool:
     return not steerable & unit.total.keys() and bool(named & unit.total.keys())

@@ -55,9 +55,9 @@ def choose(
       must be safe for any request.
     - ``preferring`` breaks ties: among equally good sets, one close to it is chosen.
     """
-    off = _off(node, states, requests, settings)
-    if off is not None or isinstance(states, StateUnknown):
-        return SteeringDecision(refusals=(off,) if off else ())
+    refusal = _reason_not_to_steer(node, states, requests, settings)
+    if refusal is not None or isinstance(states, StateUnknown):
+        return SteeringDecision(refusals=(refusal,) if refusal else ())
     states = [*states, *(worst_end(node, state) for state in states if state.unseen)]
     steering = _Steering(node, states, settings, kept=kept, preferring=preferring, certain=certain)
     try:
@@ -67,7 +67,7 @@ def choose(
         return SteeringDecision(refusals=(Refusal(Reason.TOO_MANY, what=what),))
 
 
-def _off(
+def _reason_not_to_steer(
     node: KubeletModel,
     states: Sequence[ManagersState] | StateUnknown,
     requests: Sequence[Request],
@@ -146,14 +146,14 @@ class _Steering:
                 headroom=self._settings.headroom,
                 preferring=self._preferring,
             )
-            set_ = search.run()
-            if not isinstance(set_, Refusal):
-                together = {**withheld, **set_}
+            result = search.run()
+            if not isinstance(result, Refusal):
+                together = {**withheld, **result}
                 if self._may_be_wrong(together, forecasts):
-                    set_ = Refusal(Reason.OTHERS_MAY_COME, search.resources)
+                    result = Refusal(Reason.OTHERS_MAY_COME, search.resources)
                 else:
                     withheld = together
-            found.append(set_)
+            found.append(result)
             searched.append((forecasts[0], units))
         if not components:
             found.append(Refusal(Reason.NOTHING_STEERABLE))
@@ -225,11 +225,13 @@ class _Steering:
         return SteeringDecision(
             withheld={resource: masks[resource] for resource in sorted(masks)},
             refusals=tuple(one for one in found if isinstance(one, Refusal)),
-            requests=tuple(_told(forecast, unit, masks) for forecast, units in searched for unit in units),
+            requests=tuple(
+                _request_forecast(forecast, unit, masks) for forecast, units in searched for unit in units
+            ),
         )
 
 
-def _told(forecast: Forecast, unit: Request, withheld: Withheld) -> RequestForecast:
+def _request_forecast(forecast: Forecast, unit: Request, withheld: Withheld) -> RequestForecast:
     stock, wanted = forecast.outcome(unit), forecast.wanted(unit)
     differing = () if stock.mask == wanted.mask else (wanted.mask, stock.mask)
     return RequestForecast(

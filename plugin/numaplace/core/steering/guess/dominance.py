@@ -34,13 +34,13 @@ def right_for_any(
 
 
 def _free(
-    at: int, node: KubeletModel, state: ManagersState, tables: PreferredMasks, withheld: Withheld
+    numa_node: int, node: KubeletModel, state: ManagersState, tables: PreferredMasks, withheld: Withheld
 ) -> Iterator[int]:
     for resource, groups in state.devices.items():
         nodes = withheld.get(resource, 0)
-        yield sum(group.free for group in groups if group.mask >> at & 1 and not group.mask & nodes)
+        yield sum(group.free for group in groups if group.mask >> numa_node & 1 and not group.mask & nodes)
     if isinstance(node.cpu, StaticCpuPolicy):
-        yield tables.free_cpus(1 << at)
+        yield tables.free_cpus(1 << numa_node)
     if isinstance(node.memory, StaticMemoryPolicy):
         for type_ in sorted(node.memory.capacity.sums):
-            yield tables.free_bytes(type_, 1 << at) if tables.is_open(1 << at) else 0
+            yield tables.free_bytes(type_, 1 << numa_node) if tables.is_open(1 << numa_node) else 0

@@ -71,14 +71,14 @@ def possible_holdings(
         mask |= one
     found = [PossibleHoldings(granted, mask)]
     for pod in able:
-        container = _begun(pod, resource)
+        container = _container_in_progress(pod, resource)
         if container is not None:
             held = _counted(snapshot, container)
             found.insert(0, PossibleHoldings({**held, **granted}, mask | snapshot.container_mask(container)))
     return tuple(one for number, one in enumerate(found) if one not in found[:number])
 
 
-def _begun(pod: PodUse, resource: ResourceName) -> ContainerUse | None:
+def _container_in_progress(pod: PodUse, resource: ResourceName) -> ContainerUse | None:
     """Return the pod's last container with any resources, if the grant may be for that container."""
     last = last_touched(pod)
     if last < 0 or is_done(pod.containers[last]) or has_resource(pod.containers[last], resource):
@@ -118,12 +118,12 @@ def states_to_come(
     if not states:
         unsettled = _unsettled(node, found)
         states.append(replace(state, unsettled=unsettled))
-    undone = (replace(_undone(state, holdings), unsettled=unsettled) for holdings in found)
+    undone = (replace(_state_after_failure(state, holdings), unsettled=unsettled) for holdings in found)
     states.extend(one for one in undone if one not in states)
     return tuple(states)
 
 
-def _undone(state: ManagersState, holdings: PossibleHoldings) -> ManagersState:
+def _state_after_failure(state: ManagersState, holdings: PossibleHoldings) -> ManagersState:
     devices = dict(state.devices)
     for resource, counts in holdings.devices.items():
         devices[resource] = tuple(
@@ -171,7 +171,9 @@ def kept_nodes(
             for resource in unit.total
             if not is_compute(resource) and resource not in held
         }
-        missing |= _handed_on(holdings, units) if later is None else _more(holdings, later)
+        missing |= (
+            _needed_by_next_container(holdings, units) if later is None else _still_needed(holdings, later)
+        )
         for resource in node.steerable:
             if resource in missing:
                 kept[resource] = kept.get(resource, 0) | holdings.mask
@@ -181,24 +183,24 @@ def kept_nodes(
     return {resource: mask for resource, mask in kept.items() if mask}
 
 
-def _more(holdings: PossibleHoldings, asked: Mapping[ResourceName, int]) -> set[ResourceName]:
+def _still_needed(holdings: PossibleHoldings, requested: Mapping[ResourceName, int]) -> set[ResourceName]:
     held = holdings.held
-    return {resource for resource, amount in asked.items() if amount > held.get(resource, 0)}
+    return {resource for resource, amount in requested.items() if amount > held.get(resource, 0)}
 
 
-def _handed_on(holdings: PossibleHoldings, units: Sequence[Request]) -> set[ResourceName]:
+def _needed_by_next_container(holdings: PossibleHoldings, units: Sequence[Request]) -> set[ResourceName]:
     """Return the resources that the next container may request, after an unknown pod's init container.
 
     A held amount that matches no known request must be an init container's, so its resource always counts.
     """
     held = holdings.held
-    alien = {
+    of_init_container = {
         resource
         for resource, count in held.items()
         if all(unit.total.get(resource, 0) != count for unit in units)
     }
-    taking = [unit for unit in units if holdings.may_be_handed_on_to(unit)]
-    return alien.union(*(_more(holdings, unit.total) for unit in taking))
+    reusing = [unit for unit in units if holdings.may_be_handed_on_to(unit)]
+    return of_init_container.union(*(_still_needed(holdings, unit.total) for unit in reusing))
 
 
 def may_have_more_containers(node: KubeletModel, able: Iterable[PodUse]) -> bool:

@@ -42,11 +42,11 @@ class _PodRequest:
 
     def split(self, resource: ResourceName) -> tuple[list[Counts], Counts]:
         """Return the units that request the resource, and the sum of all other units."""
-        rest: Counter[ResourceName] = Counter()
+        other_units: Counter[ResourceName] = Counter()
         for unit in self.units:
             if resource not in unit:
-                rest.update(unit)
-        return [unit for unit in self.units if resource in unit], rest
+                other_units.update(unit)
+        return [unit for unit in self.units if resource in unit], other_units
 
 
 class InterchangeableRequests:
@@ -73,10 +73,10 @@ class InterchangeableRequests:
         pods = self._competing(ours)
         kinds = {frozenset(unit.items()): unit for pod in pods for unit in pod.units}
         if len(kinds) == 1:
-            as_one = all(map(self._takes_one_slot, kinds.values()))
+            are_interchangeable = all(map(self._takes_one_slot, kinds.values()))
         else:
-            as_one = any(self._is_slot(resource, pods) for resource in sorted(ours))
-        if as_one:
+            are_interchangeable = any(self._is_slot(resource, pods) for resource in sorted(ours))
+        if are_interchangeable:
             return None
         by_number = sorted(pods, key=self._on_one_node)
         return by_number[-1].request, by_number[0].request
@@ -110,7 +110,7 @@ class InterchangeableRequests:
         if not all(map(self._is_by_node, unit)):
             return False
         fits = any(
-            all(size <= self._all(name, node) for name, size in unit.items())
+            all(size <= self._allocatable_on(name, node) for name, size in unit.items())
             for node in self._node.topology.nodes
         )
         return fits or self._node.policy == PolicyName.SINGLE_NUMA_NODE
@@ -120,22 +120,22 @@ class InterchangeableRequests:
         size = self._common_size(resource, pods)
         if not size:
             return False
-        most, beside = Counter[ResourceName](), Counter[ResourceName]()
+        most, other_amounts = Counter[ResourceName](), Counter[ResourceName]()
         for pod in pods:
-            units, rest = pod.split(resource)
-            beside |= rest
+            units, other_units = pod.split(resource)
+            other_amounts |= other_units
             for unit in units:
                 most |= Counter(unit)
-        names = most.keys() | beside.keys()
+        names = most.keys() | other_amounts.keys()
         if not all(map(self._is_by_node, names)):
             return False
-        slots = {node: self._all(resource, node) // size for node in self._node.topology.nodes}
+        slots = {node: self._allocatable_on(resource, node) // size for node in self._node.topology.nodes}
         total = sum(slots.values())
         if not total or self._leaves_a_split_pod(resource, size, slots):
             return False
         return all(
-            number * most[name] + total * beside[name]
-            <= (self._all if name == resource else self._left)(name, node)
+            number * most[name] + total * other_amounts[name]
+            <= (self._allocatable_on if name == resource else self._left_for_known_requests)(name, node)
             and self._free(resource, node) // size * most[name] <= self._free(name, node)
             for node, number in slots.items()
             if number
@@ -166,16 +166,19 @@ class InterchangeableRequests:
         """Return whether the remainders beyond the slots add up to one more pod, which best-effort admits."""
         if self._node.policy != PolicyName.BEST_EFFORT:
             return False
-        return sum(self._all(resource, node) - number * size for node, number in slots.items()) >= size
+        return (
+            sum(self._allocatable_on(resource, node) - number * size for node, number in slots.items())
+            >= size
+        )
 
-    def _left(self, resource: ResourceName, node: int) -> int:
+    def _left_for_known_requests(self, resource: ResourceName, node: int) -> int:
         if self._of_others is None:
             known = {frozenset(unit.items()) for pod in self._pods for unit in pod.units}
             snapshot = self._state.snapshot
             self._of_others = {} if snapshot is None else held_by_others(snapshot, known, self._node.scope)
-        return max(0, self._all(resource, node) - self._of_others.get((resource, node), 0))
+        return max(0, self._allocatable_on(resource, node) - self._of_others.get((resource, node), 0))
 
-    def _all(self, resource: ResourceName, node: int) -> int:
+    def _allocatable_on(self, resource: ResourceName, node: int) -> int:
         key = (resource, node)
         if key not in self._allocatable:
             self._allocatable[key] = self._preferred.use(resource, 1 << node)[0]
@@ -195,6 +198,6 @@ class InterchangeableRequests:
         for unit in pod.units:
             total.update(unit)
         return max(
-            min(self._all(name, node) // size for name, size in total.items())
+            min(self._allocatable_on(name, node) // size for name, size in total.items())
             for node in self._node.topology.nodes
         )

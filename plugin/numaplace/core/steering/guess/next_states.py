@@ -69,7 +69,7 @@ def _with_devices(
     for resource, size in unit.total.items():
         if is_compute(resource) or resource in held or resource not in devices:
             continue
-        groups = _taken(devices[resource], size, mask=mask)
+        groups = _with_allocated(devices[resource], size, mask=mask)
         if groups is None:
             return None
         devices[resource] = groups
@@ -93,7 +93,7 @@ def _with_compute(
         return None
 
 
-def _taken(groups: DeviceGroups, size: int, *, mask: int) -> DeviceGroups | None:
+def _with_allocated(groups: DeviceGroups, size: int, *, mask: int) -> DeviceGroups | None:
     left = size
     changed: list[DeviceGroup] = []
     for group in groups:

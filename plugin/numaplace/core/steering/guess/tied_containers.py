@@ -35,12 +35,12 @@ def tied_in(specs: Mapping[PodKey, Pod], node: KubeletModel) -> StateUnknown | N
         for number, container in enumerate(pod.init_containers):
             if container.kind is not ContainerKind.INIT:
                 continue
-            handed_on = _hinted(pod, container, node)
-            if not handed_on or handed_on & node.steerable:
+            reusable = _hinted(pod, container, node)
+            if not reusable or reusable & node.steerable:
                 continue
             for later in pod.in_order[number + 1 :]:
-                asked = _hinted(pod, later, node)
-                if asked & handed_on and asked & node.steerable:
+                requested = _hinted(pod, later, node)
+                if requested & reusable and requested & node.steerable:
                     what = (
                         f"an init container of pods like {'/'.join(key)} determines where their devices are"
                     )

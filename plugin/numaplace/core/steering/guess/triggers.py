@@ -105,15 +105,20 @@ def decision_on_allocate(
         return refused(Reason.UNDER_ADMISSION)
     found = possible_holdings_of(snapshot, grant)
     spec = _spec_request(node, grant)
-    own = requests.requests if spec is None else (spec,)
-    states = states_to_come(node, state, found, requests=own)
+    possible_requests = requests.requests if spec is None else (spec,)
+    states = states_to_come(node, state, found, requests=possible_requests)
     certain = requests.certain or spec is not None
     if not certain and node.refuses:
         # The container may have an unknown request, and take more from its NUMA nodes.
         nodes = union_of(one.mask or node.topology.mask for one in found)
         states = tuple(replace(one, unsettled=one.unsettled | nodes) for one in states)
     kept = kept_nodes(
-        node, found, requests=own, withheld=withheld, certain=certain, later=grant.attribution.later
+        node,
+        found,
+        requests=possible_requests,
+        withheld=withheld,
+        certain=certain,
+        later=grant.attribution.later,
     )
     # Prefer the current set, because the next device list may be sent before the kubelet has applied the
     # last.
