@@ -86,7 +86,7 @@ class Gate:
         self._waiting = Waiting(self._namespaces, settings.deny_schedulers, clock)
         self._unbound = UnboundPods(self._waiting)
         self._problems: dict[Problem, str] = {}
-        self._troubles = {
+        self._error_logs = {
             kind: TroubleLog(log, "gate problem", over="gate problem ended", clock=clock, repeat_seconds=300)
             for kind in Problem
         }
@@ -162,10 +162,10 @@ class Gate:
             if kind == Problem.PODS:
                 self._unbound.forget_copies()
             self._problems[kind] = problem
-            self._troubles[kind].happened(problem, kind=kind.value, error=problem)
+            self._error_logs[kind].happened(problem, kind=kind.value, error=problem)
         else:
             self._problems.pop(kind, None)
-            self._troubles[kind].ended(kind=kind.value)
+            self._error_logs[kind].ended(kind=kind.value)
 
     def _watch(self, kind: Problem, what: str, selection: Selection, store: Store[T]) -> Watch[T]:
         observer = WatchObserver(

@@ -123,7 +123,12 @@ class Daemons:
             spec = decode(pod.spec, _Spec)
         except ValueError:
             return "", ""
-        named = (one.container_port for box in spec.containers for one in box.ports if one.name == self._port)
+        named = (
+            one.container_port
+            for container in spec.containers
+            for one in container.ports
+            if one.name == self._port
+        )
         port = self._port if self._port.isdecimal() else next(named, None)
         host = f"[{pod.address}]" if ":" in pod.address else pod.address
         return spec.node_name, f"http://{host}:{port}" if host and port and not pod.terminal else ""
@@ -141,7 +146,7 @@ class Daemons:
     async def ask(self, daemon: Daemon, request: TurnRequest, *, seconds: float) -> TurnResponse:
         """Return the daemon's response within ``seconds``; raises ``PeerError``."""
         try:
-            response = await self._ask_pods(daemon, request, seconds)
+            response = await self._post_to_serving_pod(daemon, request, seconds)
         except PeerError as error:
             # Store a copy without the traceback, whose frames would keep the request in memory.
             daemon.failure = PeerError(str(error), code=error.code)
@@ -161,13 +166,15 @@ class Daemons:
         request = TurnRequest(msgspec.Raw(pod), wait_seconds=CHECK_SECONDS, check=True, alignment_wait=wait)
         return await self.ask(daemon, request, seconds=2 * CHECK_SECONDS)
 
-    async def _ask_pods(self, daemon: Daemon, request: TurnRequest, seconds: float) -> TurnResponse:
+    async def _post_to_serving_pod(
+        self, daemon: Daemon, request: TurnRequest, seconds: float
+    ) -> TurnResponse:
         """Try the node's daemon pods, newest first. During an upgrade, the newest may not be serving yet."""
         deadline, responses = self._clock() + seconds, []
         failure = PeerError("its pod does not run", code=AWAY)
         for url in reversed(list(daemon.urls.values())):
             try:
-                response = await self._ask_pod(url + TurnRequest.PATH, request, deadline)
+                response = await self._post_with_retries(url + TurnRequest.PATH, request, deadline)
             except PeerError as error:
                 if error.code == SILENT:
                     raise
@@ -180,7 +187,7 @@ class Daemons:
             raise failure
         return responses[0]
 
-    async def _ask_pod(self, url: str, request: TurnRequest, deadline: float) -> TurnResponse:
+    async def _post_with_retries(self, url: str, request: TurnRequest, deadline: float) -> TurnResponse:
         for pause in RETRY_PAUSES_SECONDS:
             try:
                 return await self._post(url, request, deadline - self._clock())

@@ -81,7 +81,7 @@ class Decider:
         self._metrics = metrics
         self._log = log
         self._clock = asyncio.get_running_loop().time
-        self._trouble = TroubleLog(
+        self._error_log = TroubleLog(
             log, "binding allowed without a turn", clock=self._clock, repeat_seconds=10
         )
         self._reviewed: set[tuple[str, str]] = set()
@@ -98,15 +98,15 @@ class Decider:
                 return await self._decide(binding, deadline)
         except (PeerError, TimeoutError) as error:
             problem = str(error) or "the API server did not return the pod in time"
-            self._trouble.happened(node=binding.node, error=problem)
+            self._error_log.happened(node=binding.node, error=problem)
         except Exception as error:  # noqa: BLE001 - a bug must not stop scheduling
-            self._trouble.happened("bug", exc=error)
+            self._error_log.happened("bug", exc=error)
         return Decision(BindingResult.ERROR)
 
     async def _decide(self, binding: Binding, deadline: float) -> Decision:
         daemon = self._daemons.by_node.get(binding.node)
         if binding.dry_run:
-            report = await self._report(binding, daemon) if binding.name == PROBE_POD else ""
+            report = await self._probe_report(binding, daemon) if binding.name == PROBE_POD else ""
             return Decision(BindingResult.IGNORED, report)
         if daemon is None:
             return Decision(BindingResult.NO_DAEMON)
@@ -132,7 +132,9 @@ class Decider:
             if not fits:
                 return Decision(BindingResult.BUSY)
             with self._turns.taking(binding.namespace) as may_wait:
-                response = await self._turn(daemon, pod, deadline=deadline, may_wait=may_wait, wait=wait)
+                response = await self._request_turn(
+                    daemon, pod, deadline=deadline, may_wait=may_wait, wait=wait
+                )
         if (
             wait.holds
             and response.verdict == Verdict.SPLIT
@@ -177,12 +179,14 @@ class Decider:
         return await self._read(binding), True
 
     async def _read(self, binding: Binding) -> PendingPod | None:
-        own = self._reads_of.setdefault(binding.namespace, asyncio.Semaphore(MAX_READS_OF_NAMESPACE))
-        async with own, self._reads:
+        namespace_reads = self._reads_of.setdefault(
+            binding.namespace, asyncio.Semaphore(MAX_READS_OF_NAMESPACE)
+        )
+        async with namespace_reads, self._reads:
             # The watch may have shown the pod meanwhile.
             return None if self._unbound.is_ordinary(binding.uid) else await read_pod(self._client, binding)
 
-    async def _turn(
+    async def _request_turn(
         self, daemon: Daemon, pod: PendingPod, *, deadline: float, may_wait: bool, wait: Wait
     ) -> TurnResponse:
         if daemon.frozen:
@@ -215,7 +219,7 @@ class Decider:
         self._denials.forget(pod)
         if WAITS not in pod.scheduling_message:
             self._log.info("pod waits for alignment", pod=binding.pod_key, node=binding.node)
-        return self._nominating(binding, pod, message, history=self._waiting.record(pod.uid))
+        return self._start_nomination(binding, pod, message, history=self._waiting.record(pod.uid))
 
     def _deny(self, binding: Binding, pod: PendingPod, response: TurnResponse) -> str:
         history = self._denials.record(pod)
@@ -229,9 +233,9 @@ class Decider:
             return f"{DENIAL_PREFIX}the pod has to wait for node {binding.node}: {cause}"
         message = f"{DENIAL_PREFIX}node {binding.node} would reject the pod: {cause.removesuffix('.')}."
         message += f" {self._denials.outlook(pod, history)}"
-        return self._nominating(binding, pod, message, history=history)
+        return self._start_nomination(binding, pod, message, history=history)
 
-    def _nominating(self, binding: Binding, pod: PendingPod, message: str, *, history: History) -> str:
+    def _start_nomination(self, binding: Binding, pod: PendingPod, message: str, *, history: History) -> str:
         """Start to look for another node, if nomination is on. Return the denial."""
         if self._nominator is None:
             return message
@@ -240,7 +244,7 @@ class Decider:
         self._nominator.start(binding, pod, history=history, token=token)
         return f"{message} {token}"
 
-    async def _report(self, binding: Binding, daemon: Daemon | None) -> str:
+    async def _probe_report(self, binding: Binding, daemon: Daemon | None) -> str:
         problems = [text for kind, text in self._problems.items() if kind is not Problem.NAMESPACES]
         try:
             await self._read(binding)

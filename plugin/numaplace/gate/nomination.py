@@ -47,7 +47,7 @@ class Nominator:
         self._metrics = metrics
         self._log = log
         self._clock = clock
-        self._trouble = TroubleLog(log, "nomination failed", clock=clock, repeat_seconds=60)
+        self._error_log = TroubleLog(log, "nomination failed", clock=clock, repeat_seconds=60)
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self, binding: Binding, pod: PendingPod, *, history: History, token: str) -> None:
@@ -73,7 +73,7 @@ class Nominator:
         except PeerError as error:
             result = NominationResult.SKIPPED if error.code in (CONFLICT, "404") else NominationResult.ERROR
             if result is NominationResult.ERROR:
-                self._trouble.happened(error=str(error))
+                self._error_log.happened(error=str(error))
         self._metrics.nominations.at(result).inc()
 
     async def _nominate(self, binding: Binding, history: History, token: str) -> NominationResult:

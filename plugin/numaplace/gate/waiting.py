@@ -123,7 +123,7 @@ class Waiting:
                 "Use a value above the time that pods spend in the queue, up to 24h"
             )
             return Wait(AlignmentWait(exempt=cause), exemption=IgnoredWait.EXPIRED)
-        if not self._has_place(pod):
+        if not self._is_within_limit(pod):
             cause = f"{MAX_WAITING_PODS} other pods are waiting, and more would slow the scheduler"
             return Wait(AlignmentWait(exempt=cause), exemption=IgnoredWait.TOO_MANY)
         return Wait(AlignmentWait(hold=True), until_seconds)
@@ -148,7 +148,7 @@ class Waiting:
             return "the pod has preempted others, or has a pod group, a resource claim or an ephemeral volume"
         return ""
 
-    def _has_place(self, pod: PendingPod) -> bool:
+    def _is_within_limit(self, pod: PendingPod) -> bool:
         now, pods = self._clock(), self._pods
         while pods and now - pods[oldest := next(iter(pods))].last_at > IDLE_SECONDS:
             del pods[oldest]
