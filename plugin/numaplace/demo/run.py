@@ -73,8 +73,8 @@ async def run_demo(settings: Sequence[DemoSetting] = SETTINGS) -> AsyncGenerator
 
     Close the generator (``contextlib.aclosing``): that ends the remaining runs.
     """
-    places = asyncio.Semaphore(RUNS_AT_A_TIME)
-    runs = [asyncio.create_task(_run_in_turn(setting, places)) for setting in settings]
+    semaphore = asyncio.Semaphore(RUNS_AT_A_TIME)
+    runs = [asyncio.create_task(_run_limited(setting, semaphore)) for setting in settings]
     try:
         for run in runs:
             yield await run
@@ -84,8 +84,8 @@ async def run_demo(settings: Sequence[DemoSetting] = SETTINGS) -> AsyncGenerator
         await asyncio.gather(*runs, return_exceptions=True)
 
 
-async def _run_in_turn(setting: DemoSetting, places: asyncio.Semaphore) -> DemoRun:
-    async with places:
+async def _run_limited(setting: DemoSetting, semaphore: asyncio.Semaphore) -> DemoRun:
+    async with semaphore:
         with tempfile.TemporaryDirectory(prefix="numaplace-", dir=_short_tmpdir()) as name:
             return await _run(setting, Path(name))
 
@@ -114,7 +114,7 @@ async def _run(setting: DemoSetting, root: Path) -> DemoRun:
                 await _registered(kubelet, daemon, resource, count=2 * count)
             for pod in RUNNING:
                 await kubelet.admit(pod.spec, affinity=1 << (pod.running_on or 0))
-            landings = [await _land(pod, kubelet, daemon, client=client) for pod in ARRIVING]
+            landings = [await _admit_pod(pod, kubelet, daemon, client=client) for pod in ARRIVING]
             return DemoRun(setting, tuple(landings), await _held(client))
         finally:
             await client.close()
@@ -142,7 +142,7 @@ async def _registered(
         await asyncio.gather(registered, ended, return_exceptions=True)
 
 
-async def _land(
+async def _admit_pod(
     pod: DemoPod, kubelet: KubeletEmulator, daemon: DaemonProcess, *, client: PodResources
 ) -> Landing:
     held = await _held(client)
@@ -150,7 +150,7 @@ async def _land(
     if not admission.admitted:
         raise PeerError(f"pod {pod.name} was rejected: {admission.message}")
     why = {
-        resource: reason if reason == NOT_ASKED else reason + _filled(held, resource)
+        resource: reason if reason == NOT_ASKED else reason + _full_nodes_text(held, resource)
         for resource in pod.devices
         for reason in (await reason_of(resource, admission, daemon),)
     }
@@ -158,7 +158,7 @@ async def _land(
     return Landing(pod, nodes, devices, why)
 
 
-def _filled(held: Held, resource: ResourceName) -> str:
+def _full_nodes_text(held: Held, resource: ResourceName) -> str:
     """Name the pods that hold all devices of a NUMA node; empty if no NUMA node is full."""
     texts = []
     for node in (0, 1):
@@ -173,7 +173,7 @@ async def reason_of(resource: ResourceName, admission: AdmissionResult, daemon: 
     """Return the daemon's reason for the pod's devices. It logs that after its response, so this waits."""
     granted = {one for devices in admission.containers.values() for one in devices.get(resource, ())}
 
-    def asked_about(call: Call) -> bool:
+    def is_preferred_call(call: Call) -> bool:
         return call.method == "GetPreferredAllocation" and call.resource == resource
 
     def decision(line: LogLine) -> bool:
@@ -181,7 +181,7 @@ async def reason_of(resource: ResourceName, admission: AdmissionResult, daemon: 
         about = (line.get("event"), line.get("resource"))
         return about == ("decision", resource) and isinstance(ids, list) and set(ids) == granted
 
-    if not any(map(asked_about, admission.calls)):
+    if not any(map(is_preferred_call, admission.calls)):
         return NOT_ASKED
     line = await daemon.wait_line(decision, timeout_seconds=HANG_SECONDS)
     return str(line["why"])

@@ -93,15 +93,15 @@ class Admitter:
         if resource_order is None:
             return tuple(self._order.walk(spec.devices.items()))
         known = [one for one in resource_order if one in spec.devices]
-        rest = [one for one in spec.devices if one not in known]
-        return tuple((one, spec.devices[one]) for one in (*known, *rest))
+        others = [one for one in spec.devices if one not in known]
+        return tuple((one, spec.devices[one]) for one in (*known, *others))
 
     async def _drive(self, steps: Calls, *, container: str) -> None:
         try:
             step = next(steps)
             while True:
                 try:
-                    reply = await self._make(step, container=container)
+                    reply = await self._call_plugin(step, container=container)
                 except PeerError as failure:
                     if failure.code == _NO_RESPONSE:
                         # The kubelet leaves the devices marked as in use here: the steps must not clean up.
@@ -113,7 +113,7 @@ class Admitter:
         except StopIteration:
             return
 
-    async def _make(self, step: Step, *, container: str) -> tuple[DeviceId, ...] | None:
+    async def _call_plugin(self, step: Step, *, container: str) -> tuple[DeviceId, ...] | None:
         if isinstance(step, PreferredCall):
             return await self._prefer(step, container=container)
         await self._allocate(step, container=container)

@@ -147,13 +147,13 @@ class KubeletEmulator:
 
     async def _run(self, started: asyncio.Event) -> None:
         async with asyncio.TaskGroup() as tasks:
-            for folder in (
+            for directory in (
                 self.device_plugins_dir,
                 self.pod_resources_socket.parent,
                 self.pods_socket.parent,
             ):
-                folder.mkdir(parents=True, exist_ok=True)
-                remove_sockets(folder)
+                directory.mkdir(parents=True, exist_ok=True)
+                remove_sockets(directory)
             plugins = PluginServer(
                 self.device_plugins_dir,
                 node=self._node,

@@ -46,9 +46,9 @@ _CLIENT_OPTIONS: tuple[tuple[str, int | str], ...] = (
 )
 
 
-def remove_sockets(folder: Path) -> None:
+def remove_sockets(directory: Path) -> None:
     """Delete the directory's sockets, and leave its other entries (``CleanupPluginDirectory``)."""
-    for path in folder.iterdir():
+    for path in directory.iterdir():
         if path.is_socket():
             path.unlink()
 
@@ -76,7 +76,7 @@ class PluginServer(RegistrationServicer):
 
     def __init__(
         self,
-        folder: Path,
+        directory: Path,
         *,
         node: Node,
         tasks: asyncio.TaskGroup,
@@ -87,7 +87,7 @@ class PluginServer(RegistrationServicer):
     ) -> None:
         self._falls_back = falls_back
         self._current: dict[ResourceName, PluginClient] = {}
-        self._folder = folder
+        self._directory = directory
         self._node = node
         self._tasks = tasks
         self._changes = changes
@@ -148,7 +148,7 @@ class PluginServer(RegistrationServicer):
             return f"{request.resource_name!r} is not the name of an extended resource"
         resource = ResourceName(request.resource_name)
         # Go joins paths lexically, so even an absolute endpoint stays under the directory.
-        socket_path = f"{self._folder}/{request.endpoint.lstrip('/')}"
+        socket_path = f"{self._directory}/{request.endpoint.lstrip('/')}"
         try:
             channel = aio.insecure_channel(unix_target(socket_path), options=_CLIENT_OPTIONS)
             client = PluginClient(resource, socket_path, channel, pb.DevicePluginOptions())
@@ -156,7 +156,7 @@ class PluginServer(RegistrationServicer):
             await self._dial(client)
         except (PeerError, InputError) as error:
             # The kubelet drops all its clients of that path, including one that still serves.
-            self._give_up(resource, socket_path)
+            self._drop_clients(resource, socket_path)
             self._current.pop(resource, None)
             return str(error)
         self._clients.append(client)
@@ -205,7 +205,7 @@ class PluginServer(RegistrationServicer):
                 # the end of its stream, keeps its devices healthy and the connection open, and rejects that
                 # socket until it restarts.
                 await asyncio.Event().wait()
-            self._give_up(client.resource, client.socket_path)
+            self._drop_clients(client.resource, client.socket_path)
             if self._falls_back():
                 self._disconnect(client)
             else:
@@ -217,7 +217,7 @@ class PluginServer(RegistrationServicer):
         finally:
             await client.channel.close()
 
-    def _give_up(self, resource: ResourceName, socket_path: str) -> None:
+    def _drop_clients(self, resource: ResourceName, socket_path: str) -> None:
         self._clients = [
             one for one in self._clients if (one.resource, one.socket_path) != (resource, socket_path)
         ]

@@ -61,13 +61,13 @@ class PodResourcesService(PodResourcesListerServicer):
     async def _misbehave(self, method: KubeletMethod, context: _Context) -> None:
         faults = self._faults()
         self._calls[method] += 1
-        if faults.rate_limit and self._used_up(faults.rate_limit):
+        if faults.rate_limit and self._is_rate_limited(faults.rate_limit):
             await context.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, "too many calls")
         await asyncio.sleep(faults.delays_seconds.get(method, 0))
         if code := faults.errors.get(method):
             await context.abort(grpc.StatusCode[code], f"{method} fails on purpose")
 
-    def _used_up(self, limit: RateLimit) -> bool:
+    def _is_rate_limited(self, limit: RateLimit) -> bool:
         now = asyncio.get_running_loop().time()
         if self._bucket is None or self._bucket[0] != limit:
             bucket = TokenBucket(rate_per_second=limit.per_second, burst=limit.burst, now_seconds=now)
