@@ -52,11 +52,11 @@ OWNED = {
     "a RayJob": ("RayCluster", "Always", _RAY, "pack"),
     "a RayJob in a virtual cluster": ("Service", "Always", _RAY, "pack"),
 }
-"""The owner's kind, the restart policy, the labels, and the right choice."""
+"""For each workload: the owner's kind, the restart policy, the labels, and the expected affinity."""
 
 
 def owned(title):
-    """Return a pod of ``OWNED`` with one GPU, and its choice."""
+    """Return a pod of ``OWNED`` with one GPU, and its expected affinity."""
     kind, restart_policy, labels, choice = OWNED[title]
     pod = manifest({"id": "p", "containers": [{"nvidia.com/gpu": 1}]})
     owners = [{"apiVersion": "example.com/v1", "kind": kind, "name": "o", "uid": "o"}] if kind else []

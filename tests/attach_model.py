@@ -1,8 +1,8 @@
 """A small model of a node, on which ``core.attaching`` runs one phase at a time.
 
 The kubelets follow ``connectClient``, ``runClient`` and ``PluginDisconnected`` of v1.34.3 and v1.37.2. They
-act at once, and a plugin registers as soon as it listens. e2e/test_attach_model.py replays histories on real
-kubelets with the real daemon, and compares the ends.
+act at once, and a plugin registers as soon as it listens. e2e/test_attach_model.py replays sequences of
+events on real kubelets with the real daemon, and compares the final states.
 
 The events concern the GPUs. The node can also have a *pool* of VFs, whose plugin comes and goes. The daemon
 is not told which plugin serves which resource: the product's own functions conclude that from the sockets.
@@ -52,12 +52,12 @@ class Event(Enum):
 
 
 class End(NamedTuple):
-    """The node as its users see it."""
+    """The final state of the node, as its users see it."""
 
     allocatable: int
     admits_pods: bool
     further_streams: int
-    """Of the first plugin's present process, including streams that the kubelet has closed."""
+    """The streams opened to the first plugin's current process after the initial one, even if closed."""
 
 
 @dataclass(eq=False)
@@ -164,7 +164,10 @@ def unknown_sockets(evidence):
 
 
 class Run:
-    """The adapter's side of one registration, or of one visit to the record. Each phase has a method."""
+    """Plays the adapter during one attachment, or while it cleans up after the record of an earlier one.
+
+    Each phase has a method of the same name.
+    """
 
     def __init__(self, node, state, record):
         self.node, self.state, self.record, self.kubelet = node, state, record, record.kubelet

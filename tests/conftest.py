@@ -29,7 +29,7 @@ os.environ["SSL_CERT_FILE"] = os.devnull
 # As the command line does: gRPC's threads would log closed connections between the tests.
 os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
 
-# The same examples in each run: what fails, fails again. Being slow on a busy machine is no failure.
+# Each run draws the same examples, so failures are reproducible. Slowness on a busy machine is no failure.
 settings.register_profile(
     "repeatable",
     max_examples=examples(100),
@@ -45,7 +45,7 @@ if EFFORT < 1:
 
 @pytest.fixture
 def root() -> Iterator[Path]:
-    """An empty folder, short enough for socket paths."""
+    """An empty directory whose path is short enough for Unix sockets."""
     with short_folder() as folder:
         yield folder
 

@@ -1,4 +1,4 @@
-"""Bytes that nobody sends: messages with some of their bytes changed, cut or repeated."""
+"""Generates malformed messages by changing, removing or inserting bytes."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import random
 
 
 def damaged(chance: random.Random, usual: bytes) -> bytes:
-    """Return the usual bytes with some damage, or bytes of any kind."""
+    """Return ``usual`` with up to three random edits, or sometimes entirely random bytes."""
     if not usual or chance.random() < 0.2:
         return chance.randbytes(chance.randrange(60))
     text = bytearray(usual)

@@ -1,4 +1,4 @@
-"""How many seeds and examples are tried: a sixth of all. NUMAPLACE_TEST_SEEDS=1 tries all, as CI does.
+"""The share of seeds and examples that tests try: a sixth, or all with NUMAPLACE_TEST_SEEDS=1, as in CI.
 
 A larger number tries more than that, for fuzzing: NUMAPLACE_TEST_SEEDS=20.
 """

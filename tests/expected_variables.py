@@ -14,7 +14,7 @@ PREFIX = "NUMAPLACE_GPU_"
 
 
 def install_with_rdma(host: FakeHost, layout: list[str], *, vfs: int) -> dict[str, servers.Function]:
-    """Do as ``servers.install``, and number the RDMA devices against the order of their addresses."""
+    """Call ``servers.install``, and add RDMA devices that are numbered in reverse order of address."""
     found = servers.install(host, layout, vfs=vfs)
     for address in sorted([*ports_of(layout), *(id_ for id_ in found if found[id_].letter != "G")])[::-1]:
         host.rdma(address)
@@ -26,7 +26,7 @@ def ports_of(layout: list[str]) -> list[str]:
 
 
 def ours(env: Mapping[str, str]) -> dict[str, str]:
-    """Return numaplace's variables by the ends of their names."""
+    """Return numaplace's variables, without the prefix of their names."""
     return {name.removeprefix(PREFIX): value for name, value in env.items() if name.startswith(PREFIX)}
 
 

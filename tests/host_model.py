@@ -25,7 +25,7 @@ _WRITTEN_NS = time.time_ns() - 60 * 10**9
 
 @dataclass
 class HostModel:
-    """The host and its files. ``copies`` maps each directory with a copy to the link of its last user."""
+    """A host and its files. ``copies`` maps each copy's directory to the link of its latest user."""
 
     host: FakeHost
     entries: _Entry
@@ -40,7 +40,7 @@ class HostModel:
         return _paths(self.entries, "")
 
     def linked_at(self, link: Path) -> FakeHost:
-        """Link an unchanged copy of the host here. The copy is the caller's own while the link exists."""
+        """Point ``link`` at a pristine copy of the host. The caller owns the copy while the link exists."""
         directory = next(self._unused_copies())
         self.copies[directory] = link
         _restore(directory, self.entries)

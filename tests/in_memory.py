@@ -1,4 +1,4 @@
-"""Folders for fake hosts and sockets: in memory, where there is room, and with short paths."""
+"""Temporary directories with short paths for fake hosts and sockets, in memory if /dev/shm has space."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ PLACE = _place()
 
 @contextmanager
 def short_folder() -> Iterator[Path]:
-    """Make a folder whose path leaves room for a socket name, which pytest's tmp_path may not."""
+    """Create a directory whose path is short enough for sockets, which pytest's tmp_path may not be."""
     folder = Path(tempfile.mkdtemp(prefix="np-", dir=PLACE))
     try:
         yield folder

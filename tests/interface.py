@@ -39,7 +39,7 @@ def declared(checkout):
 
 
 def is_accepted_variable(line):
-    """Deprecated variables are no settings, but are known."""
+    """Return whether the line names a variable that is still accepted, such as a deprecated one."""
     kind, _, name = line.partition(" ")
     return kind == "variable" and not unknown_environment({name: ""})
 
@@ -88,9 +88,9 @@ def _kubectl_plugin(script):
 
 
 def exercised(examples, scratch, expected=()):
-    """Return the scenario keys and the JSON keys that show when the commands run on the example files.
+    """Return the scenario keys and JSON keys that appear when the commands run on the example files.
 
-    Scenario keys among the lines ``expected`` are tried, if no message lists them.
+    A scenario key in the lines ``expected`` is tried directly if no error message lists it.
     """
     lines, seen = set(), set()
     for file in sorted(examples.glob("scenario*.yaml")):

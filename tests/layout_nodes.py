@@ -1,4 +1,4 @@
-"""A simulated node with NVIDIA's plugin, whose GPUs are letters."""
+"""A simulated node with NVIDIA's plugin, whose GPUs are named by letters."""
 
 from __future__ import annotations
 

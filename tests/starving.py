@@ -1,4 +1,4 @@
-"""An event loop that loses its CPU, as that of a daemon with a small weight does beside busy jobs."""
+"""Simulates CPU starvation of the event loop, as a daemon with a low CPU weight suffers beside busy jobs."""
 
 from __future__ import annotations
 

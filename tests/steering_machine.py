@@ -1,6 +1,8 @@
-"""Machines of ported managers for the steering tests: filled pod by pod, read through PodResources values.
+"""Machines built from the ported kubelet managers, for the steering tests.
 
-What a request gets is measured here on the real NUMA nodes of ids, independently of the predictor.
+Tests fill a machine pod by pod, and read its state as PodResources would report it.
+
+A pod's placement is measured by the real NUMA nodes of its resources, independently of the predictor.
 """
 
 from __future__ import annotations
@@ -41,9 +43,10 @@ Withheld = Mapping[ResourceName, frozenset[int]]
 
 @dataclass(frozen=True)
 class Hardware:
-    """A machine and its kubelet's configuration. ``cpus`` 0: no static CPU manager; ``memory`` 0 likewise.
+    """A machine and its kubelet's configuration.
 
-    One core and 1 GiB of each NUMA node are there besides; a CPU of the core and the memory are reserved.
+    ``cpus`` and ``memory_gib`` have an amount for each NUMA node; if one is empty, that manager is not
+    static. Each NUMA node has one more core and 1 GiB more. One CPU of that core, and that GiB, are reserved.
     """
 
     nodes: int = 2
@@ -121,7 +124,11 @@ class Hardware:
 
 
 class Machine:
-    """A kubelet that admits requests as pods. ``withheld`` requests what it is told of the devices."""
+    """A kubelet that admits requests as pods.
+
+    ``withheld`` arguments give, by resource, the mask of the NUMA nodes whose free devices are published
+    without topology.
+    """
 
     def __init__(self, hardware: Hardware, *, options: PolicyOptions | None = None) -> None:
         self.hardware = hardware
@@ -169,7 +176,7 @@ class Machine:
             self.kubelet.delete(pod)
 
     def copy(self, *, options: PolicyOptions | None = None) -> Machine:
-        """Return a machine in the same state, by loading the managers' values."""
+        """Return a machine in the same state, by copying the managers' state."""
         other = Machine(self.hardware, options=options)
         other.cpu.state, other.memory.state = self.cpu.state, self.memory.state
         for uid, pod in self.kubelet.pods.items():
@@ -194,7 +201,7 @@ class Machine:
         return found
 
     def on_one_node(self, name: str) -> bool:
-        """Return whether all of the pod is at home on one NUMA node; a device of two nodes is on either."""
+        """Return whether the whole pod is on one NUMA node. A device of two NUMA nodes counts for either."""
         return any(all(node in home for home in self.homes(name)) for node in self.topology.nodes)
 
     def allocatable(self) -> Allocatable:
@@ -210,7 +217,7 @@ class Machine:
     def snapshot(self, *, devices_only: str = "") -> Snapshot:
         """Return what PodResources shows, as the daemon reads it.
 
-        ``devices_only`` is a pod that is still under admission: its devices are granted, no more.
+        ``devices_only`` names a pod that is still being admitted: it has devices, but no CPUs or memory yet.
         """
         return build_snapshot(
             topology=self.topology,
@@ -246,7 +253,7 @@ class Machine:
 
 
 def per_node(*counts: int) -> tuple[tuple[int, ...], ...]:
-    """Return devices' NUMA nodes: so many on each node."""
+    """Return the NUMA nodes of a list of devices, with ``counts[n]`` devices on NUMA node n."""
     return tuple((node,) for node, count in enumerate(counts) for _ in range(count))
 
 
@@ -259,7 +266,7 @@ def request(**amounts: int) -> Request:
 
 
 def pick(outcome: Outcome) -> tuple[int, ...] | None:
-    """Return the NUMA nodes of the pod's last affinity; None if refused."""
+    """Return the NUMA nodes of the pod's last affinity, or None if the pod was rejected."""
     if not outcome.admitted:
         return None
     last = list(outcome.affinities.values())[-1]

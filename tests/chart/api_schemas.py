@@ -5,9 +5,9 @@
     python tests/chart/api_schemas.py kubernetes 1.34=.../kubernetes@v1.34.0/api/openapi-spec/swagger.json …
     python tests/chart/api_schemas.py operator 0.85=.../jsonnet/prometheus-operator
 
-The results are JSON Schemas: descriptions are left out, only what the chart's kinds refer to is kept, and a
-field that the API does not know is refused. Most definitions are the same in all versions: each is kept
-once, with the versions that have it.
+The results are JSON Schemas that reject unknown fields. They omit descriptions, and all definitions that the
+chart's kinds do not refer to. Most definitions are the same in all versions, so each is stored once, with a
+list of the versions that have it.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ LICENCE = "Apache License 2.0"
 
 
 def strict(node: dict[str, Any]) -> dict[str, Any]:
-    """Return the OpenAPI node as JSON Schema that refuses unknown fields."""
+    """Return the OpenAPI node as a JSON Schema that rejects unknown fields."""
     if node.get("format") == "int-or-string" or node.get("x-kubernetes-int-or-string"):
         return {"type": ["integer", "string"]}
     kept = {key: node[key] for key in KEPT if key in node}
@@ -95,20 +95,20 @@ def of_kubernetes(swagger: dict[str, Any]) -> tuple[dict[str, str], dict[str, An
 
 
 def of_operator(folder: Path) -> tuple[dict[str, str], dict[str, Any]]:
-    """Return kind -> definition, and the definitions, of the folder's custom resource definitions."""
+    """Return kind -> definition, and the definitions, for the CRDs in the directory."""
     kinds, found = {}, {}
     for name in CRDS:
         crd = json.loads((folder / f"{name}-crd.json").read_text())
         group, kind, version = crd["spec"]["group"], crd["spec"]["names"]["kind"], crd["spec"]["versions"][0]
         kinds[f"{group}/{version['name']}/{kind}"] = kind
         found[kind] = strict(version["schema"]["openAPIV3Schema"])
-        # The API server checks metadata by itself; what is sent is what the operator never sets.
+        # The API server validates metadata by its own rules, and not by the CRD's schema.
         found[kind]["properties"]["metadata"] = {"type": "object"}
     return kinds, found
 
 
 def together(by_version: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """Give each definition's forms, each with the versions that have it."""
+    """Yield each definition's name and its distinct schemas, each with the versions that have it."""
     for name in sorted({name for definitions in by_version.values() for name in definitions}):
         forms: list[dict[str, Any]] = []
         for version, definitions in by_version.items():

@@ -1,4 +1,4 @@
-"""Renders the chart with helm and reads what comes out."""
+"""Renders the chart with helm, and parses the manifests."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ Manifest = dict[str, Any]
 
 
 class HelmError(Exception):
-    """helm refused; its words."""
+    """helm failed. The message is its output."""
 
 
 def helm(*arguments: str) -> str:
-    """Run helm and return what it says; raises ``HelmError`` when it fails."""
+    """Run helm and return its standard output. Raises ``HelmError`` if it fails."""
     done = subprocess.run(
         [os.environ["NUMAPLACE_HELM"], *arguments], capture_output=True, text=True, timeout=50
     )
@@ -103,7 +103,7 @@ def load(configmap: Manifest, folder: Path) -> Loaded:
 
 
 def api_problems(manifest: Manifest, schema: Mapping[str, Any]) -> list[str]:
-    """Return what an API server of this version would not understand; nothing for kinds it does not have."""
+    """Return the manifest's violations of the API schema. A kind that the schema lacks has none."""
     definition = schema["kinds"].get(f"{manifest['apiVersion']}/{manifest['kind']}")
     if definition is None:
         return []

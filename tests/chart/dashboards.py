@@ -22,7 +22,7 @@ CHOSEN = {
 
 
 def panels() -> Iterator[dict[str, Any]]:
-    """Give every panel, of closed rows too, but no heading."""
+    """Yield every panel, including those in collapsed rows, but not the rows themselves."""
     for panel in DASHBOARD["panels"]:
         if panel["type"] == "row":
             yield from panel["panels"]
@@ -38,7 +38,7 @@ def filled_in(query: str, chosen: Mapping[str, str] = CHOSEN) -> str:
 
 
 def queries(chosen: Mapping[str, str] = CHOSEN) -> dict[str, str]:
-    """Return what the panels ask, by panel and legend."""
+    """Return the panels' queries, keyed by panel title and legend."""
     return {
         f"{panel['title']} / {target['legendFormat']}": filled_in(target["expr"], chosen)
         for panel in panels()

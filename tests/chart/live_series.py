@@ -1,6 +1,7 @@
-"""Series as Prometheus has them after scraping three nodes and a gate, made by their own metrics.
+"""The series that Prometheus would scrape from three nodes and a gate, built with the real metric classes.
 
-``fine`` is well, ``ill`` has every trouble, ``blind`` has never read its allocation state.
+The node ``fine`` is healthy, ``ill`` reports every kind of error, and ``blind`` has never read its allocation
+state.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ STEPS = 120
 
 
 def state(*, taken: dict[ResourceName, tuple[int, int]], taken_at_seconds: float) -> Snapshot:
-    """Return two NUMA nodes with 4 GPUs, 1 VF and 4 CPUs each, and how many pods have of them."""
+    """Return two NUMA nodes with 4 GPUs, 1 VF and 4 CPUs each. ``taken`` counts allocated devices on each."""
     sizes = {GPU: 4, VF: 1}
     blocks = {
         (resource, node): DeviceBlock(
@@ -73,7 +74,7 @@ def state(*, taken: dict[ResourceName, tuple[int, int]], taken_at_seconds: float
 
 
 def work(metrics: Metrics) -> None:
-    """Do what a daemon does when all is well."""
+    """Record the metrics of a healthy daemon."""
     for resource in (GPU, VF):
         for outcome in PlacementOutcome:
             metrics.decided(
@@ -120,7 +121,7 @@ def work(metrics: Metrics) -> None:
 
 
 def trouble(metrics: Metrics) -> None:
-    """Have every trouble there is."""
+    """Record every kind of error and warning."""
     for resource in (GPU, VF):
         for reason in FallbackReason:
             metrics.fell_back(resource, strategy=Strategy.NONE, reason=reason, duration_seconds=0.2)
@@ -173,7 +174,7 @@ def trouble(metrics: Metrics) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """What one node's daemon has done, and the last thing that it knows."""
+    """A node's daemon: ``habits`` are the functions that record its metrics, ``snapshot`` its last state."""
 
     name: str
     habits: tuple[Callable[[Metrics], None], ...]
@@ -190,7 +191,7 @@ Key = tuple[str, tuple[tuple[str, str], ...]]
 
 
 def scraped(metrics: Metrics | GateMetrics) -> tuple[dict[Key, float], set[str]]:
-    """Return the samples of a scrape, and the names of those that only grow."""
+    """Return the samples of a scrape, and the names of the counters' and histograms' samples."""
     found: dict[Key, float] = {}
     growing = set()
     for family in text_string_to_metric_families(metrics.render()[0].decode()):
@@ -202,7 +203,7 @@ def scraped(metrics: Metrics | GateMetrics) -> tuple[dict[Key, float], set[str]]
 
 
 def lines_of(node: Node) -> list[str]:
-    """Return the node's series, growing where the daemon counts, in the form of Prometheus's own tests."""
+    """Return the node's series in the notation of Prometheus's test scripts. Counters grow at each step."""
     metrics = Metrics(version="1.2.3", clock=lambda: 1000.0)
     if node.snapshot is not None:
         metrics.set_snapshot(node.snapshot)

@@ -1,4 +1,4 @@
-"""Asks Prometheus's own parser, engine and promtool (built by ``tests/chart/tool.sh``)."""
+"""Runs Prometheus's own parser, query engine and promtool, which ``tests/chart/tool.sh`` builds."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ import live_series
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What Prometheus makes of a query over the series of ``live_series``.
+    """The result of parsing a query and evaluating it over the series of ``live_series``.
 
-    ``selectors`` are metric and labels; ``named`` the labels of a ``by`` or ``on`` and the metrics under it.
+    Each of ``selectors`` has a metric and the labels that it matches. Each of ``named`` has the labels of a
+    ``by`` or ``on`` clause, and the metrics to which the clause applies.
     """
 
     selectors: list[dict[str, Any]]
@@ -25,7 +26,7 @@ class Answer:
 
 
 def ask(queries: Mapping[str, str]) -> dict[str, Answer]:
-    """Return Prometheus's answers by the queries' ids; fails on a query that it does not understand."""
+    """Return the result of each query by its id. Fails if Prometheus rejects a query."""
     at_seconds = live_series.STEP_SECONDS * live_series.STEPS
     asked = {"load": live_series.load(), "atSeconds": at_seconds, "queries": dict(queries)}
     done = subprocess.run(
@@ -63,7 +64,7 @@ def unknown(answer: Answer) -> list[str]:
 
 
 def promtool(*arguments: str, check: bool = True) -> str:
-    """Run promtool and return what it says; fails with its words unless that is not checked."""
+    """Run promtool and return its output. With ``check``, fail if its exit code is not 0."""
     done = subprocess.run(
         [os.environ["NUMAPLACE_PROMTOOL"], *arguments],
         capture_output=True,

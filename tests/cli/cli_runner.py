@@ -1,4 +1,4 @@
-"""Runs the command line with its output kept, on a machine of two NUMA nodes."""
+"""Runs the command line and captures its output. Also writes a sysfs with two NUMA nodes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from numaplace.cli.main import main
 
 
 class Terminal(io.StringIO):
-    """An output that says of itself that it is a terminal."""
+    """An output stream that claims to be a terminal."""
 
     def isatty(self) -> bool:
         return True

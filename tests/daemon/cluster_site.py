@@ -29,7 +29,7 @@ def env_of(site: Site, api: FakeApiServer) -> dict[str, str]:
 
 
 def created(api: FakeApiServer, name: str, limits: Mapping[str, Any], phase: str = "Pending") -> None:
-    """Have a pod of one container; what it does not request is what limits it, as an API server fills in."""
+    """Create a pod with one container. Its requests equal its limits, as the API server defaults them."""
     amounts = {str(one): str(amount) for one, amount in limits.items()}
     resources = {"limits": amounts, "requests": amounts}
     containers = [{"name": "main", "image": "x", "resources": resources}]
@@ -51,7 +51,7 @@ async def known(served: Served, name: str) -> None:
 
 
 async def settled(served: Served) -> None:
-    """Let Lists show the pods unchanged for so long that they count as placed."""
+    """Wait for two Lists, and advance the clock until the listed pods count as placed."""
     await served.listed(2)
     served.clock.skip(SETTLED_SECONDS)
 
@@ -65,7 +65,7 @@ def attributes(api: FakeApiServer) -> Mapping[str, str]:
 
 
 def free(api: FakeApiServer, resource: str) -> list[int]:
-    """Return what each zone has left."""
+    """Return the available amount of the resource in each zone."""
     return [
         int(one["available"])
         for zone in api.objects.by_path.get(PATH, {}).get("zones", ())

@@ -25,7 +25,7 @@ def device_class(resource, expression=f"device.driver == '{DRIVER}'"):
 
 
 def claim(name, requests, *, local=True, **more):
-    """``requests`` has the devices' names by request."""
+    """``requests`` maps each request's name to the names of its devices, separated by spaces."""
     results = [
         {"request": request, "driver": DRIVER, "pool": "pool", "device": device, **more}
         for request, devices in requests.items()

@@ -1,4 +1,4 @@
-"""``running_daemon`` without its second of imports: a server imports once, and forks for each test.
+"""A faster ``running_daemon``: a server imports the daemon once, which takes a second, and forks per test.
 
 Tests of the start itself (imports, the demo, errors) use the real ``running_daemon``.
 """

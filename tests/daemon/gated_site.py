@@ -16,7 +16,10 @@ TIMES = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_sec
 
 @asynccontextmanager
 async def gated(site, *, marker=False, times=TIMES, lookups=False, **changes):
-    """Without ``lookups``, a test need not create its pods at the API server before they are bound."""
+    """Run a daemon with the gate's settings.
+
+    Without ``lookups``, a test need not create its pods at the API server before they are bound.
+    """
     gate = {"serviceAccount": "infra/gate", "marker": marker}
     settings = steering(site, **{"steering": {}, "weights": "", "deadline": "5s", "gate": gate, **changes})
     async with site.kubelet, site.serving(times=times, http=http_anywhere(), **settings) as served:
@@ -37,7 +40,7 @@ def spec(name, *containers, init=()):
 
 
 async def bind(site, served, of):
-    """Return the NUMA node of each container's CPUs."""
+    """Request a turn for the pod and admit it. Return the NUMA node of each container's CPUs."""
     assert (await turn(served, of))["verdict"] == "allow"
     return homes(await site.kubelet.admit(of))
 

@@ -1,4 +1,4 @@
-"""A daemon at a container runtime that starts what the emulated kubelet admits."""
+"""A daemon connected over NRI to a fake container runtime, which starts the emulated kubelet's pods."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from numaplace.demo.emulator import AdmissionResult, PodSpec
 SHARES_PER_CPU = 1024
 
 PATIENT_RUNTIME = Behaviour(request_timeout_seconds=30.0)
-"""On a busy machine, thousands of containers are not read within a real runtime's 2 s."""
+"""On a busy machine, the daemon cannot read thousands of containers within a real runtime's 2 s."""
 
 
 @dataclass
 class Node:
-    """What containers run on: kubelet, runtime, host."""
+    """A ``Site`` with a container runtime, on which tests run pods."""
 
     site: Site
     runtime: FakeRuntime
@@ -68,7 +68,7 @@ class Node:
         return sandbox
 
     def _write_checkpoint(self) -> None:
-        """Write down what all containers have, as the kubelet does it before they are created."""
+        """Write the containers' devices to the checkpoint, as the kubelet does before it creates them."""
         entries = [
             {
                 "PodUID": admission.uid,
@@ -87,7 +87,7 @@ class Node:
         file.write_text(json.dumps({"Data": {"PodDeviceEntries": entries}, "Checksum": 0}))
 
     async def run_whole(self, spec: PodSpec, cores: int) -> list[Container]:
-        """Run a pod whose containers have so many whole CPUs, with equal requests and limits."""
+        """Run a pod whose containers each have ``cores`` whole CPUs, with equal requests and limits."""
         quota = {"cpu_quota": cores * 100_000, "cpu_period": 100_000}
         return await self.run_pod(spec, cores=cores, memory_limit_bytes=1 << 30, **quota)
 
@@ -100,7 +100,7 @@ class Node:
         return self.runtime.containers[made.id]
 
     def made(self, pod: str, container: str) -> Container:
-        """Return the pod's only container of this name; it may have ended."""
+        """Return the pod's only container of this name, which may have stopped."""
         [found] = [
             one
             for one in self.runtime.containers.values()
@@ -109,7 +109,7 @@ class Node:
         return found
 
     def numa_nodes(self, name: str) -> set[int]:
-        """Return where the pod's devices are."""
+        """Return the NUMA nodes of the pod's devices."""
         return self.site.nodes_of(self._admissions[name])
 
     def now(self, container: Container) -> Resources:

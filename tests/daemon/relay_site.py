@@ -1,4 +1,4 @@
-"""A daemon with a relay, and personas of vendors' device plugins that register with it."""
+"""A daemon with a relay, and fake vendor plugins (``personas``) that register with the relay."""
 
 from __future__ import annotations
 
@@ -21,14 +21,17 @@ from personas import Persona, Vendor
 
 SPREAD = (0, 0, 0, 0, 1, 1, 1, 1)
 QUICK = RelayTimes(grace=0.3, stable=0.3, slow=0.1, empty_first=0.2, longest_retry=0.2)
-"""For tests that wait until a time is over."""
+"""Short timeouts, for tests that wait for one to expire."""
 SILENT_SECONDS = 1.0
-"""``RelayTimes.silent`` only for tests of a plugin that hangs: on a busy machine, a sound one is late too."""
+"""A short ``RelayTimes.silent``, only for tests of a hanging plugin.
+
+On a busy machine, a working plugin can exceed it too.
+"""
 
 
 @dataclass
 class RelaySite:
-    """The site, the folder where vendors register, and the personas of a test."""
+    """A ``Site`` with the relay's directory, which is below ``folder``, and the test's vendor plugins."""
 
     site: Site
     folder: Path
@@ -43,7 +46,7 @@ class RelaySite:
     async def vendor(
         self, vendor: Vendor, nodes: Sequence[int] = SPREAD, *, registry: bool = False, **more: Any
     ) -> Persona:
-        """Start a persona; it may be before the daemon."""
+        """Start a fake vendor plugin. The daemon need not be running yet."""
         self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         watched = self.folder / "plugins_registry" if registry else None
         devices = more.pop("devices", vendor.devices(tuple(nodes)))
@@ -77,7 +80,7 @@ class RelaySite:
         return json.loads(text)
 
     async def register(self, *requests: dict[str, Any], **request: Any) -> None:
-        """Register as a script does that is no device plugin: once, or all requests by one connection."""
+        """Call Register without running a device plugin. Several ``requests`` share one connection."""
         channel = open_channel(self.directory / "kubelet.sock")
         try:
             for one in requests or (request,):
@@ -103,6 +106,6 @@ async def soon(condition: Any, what: str = "the condition") -> Any:
 
 
 async def settled() -> None:
-    """Let what is ready run."""
+    """Yield to the event loop a few times, so that ready tasks run."""
     for _ in range(5):
         await asyncio.sleep(0)

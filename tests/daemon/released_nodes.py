@@ -1,4 +1,4 @@
-"""Two running daemons, and what they serve and store. Each release has a record of both."""
+"""Runs two daemons, and collects what they serve and store. ``make record`` saves this for each release."""
 
 from __future__ import annotations
 
@@ -34,7 +34,8 @@ async def command(*argv):
 async def outputs(served, site, paths):
     await served.poller.live(timeout_seconds=60)
     found = {path: json.loads((await served.page(path))[1]) for path in paths}
-    # Later versions must derive these outputs from the recorded /state. A second one has another age.
+    # Later versions must derive these outputs from the recorded /state. So the commands read that response,
+    # because a second request would report another age.
     daemons = site.root / "daemons"
     daemons.write_text(f"worker {json.dumps(found['/state'])}\n")
     for line in FLEET:

@@ -1,4 +1,4 @@
-"""A host whose kubelet has a Topology Manager, and the daemon that steers it."""
+"""A ``Site`` whose kubelet has a Topology Manager policy, and helpers to run and observe steering there."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def steering_site(
     scope: Scope = Scope.CONTAINER,
     managers: bool = True,
 ) -> Site:
-    """The site of the daemon's tests, under a Topology Manager policy."""
+    """Return a ``Site`` with this Topology Manager policy. ``managers`` makes CPUs and memory static."""
     machine = replace(
         MACHINE,
         reserved_cpus=RESERVED if managers else frozenset(),
@@ -69,7 +69,7 @@ def kubelet_document(*, policy: PolicyName, scope: Scope, managers: bool) -> dic
 
 
 def steering(site: Site, **changes: Any) -> dict[str, Any]:
-    """The daemon's configuration: what the kubelet's file says, requests declared, and no others expected."""
+    """Return the daemon's settings for steering: the kubelet's file, and a trusted list of requests."""
     document = site.document()
     kubelet = {**document["kubelet"], "configFile": str(site.root / "kubelet.yaml")}
     settings = {
@@ -95,33 +95,33 @@ async def steered(site: Site, **changes: Any) -> AsyncIterator[Served]:
 
 
 def reasons(served: Served) -> set[str]:
-    """Why nothing, or nothing more, is withheld."""
+    """Return the reasons why steering withholds no topology, or no further topology."""
     status = served.steering_status
     return set() if status is None else {one.reason.value for one in status.decision.refusals}
 
 
 def decided(served: Served) -> bool:
-    """Whether what is in force was decided with a known state, or steering is off."""
+    """Return whether the current decision was made on a known state, or steering is off."""
     return not reasons(served) & {"state-unknown", "kubelet-just-started", "failed", "admission-under-way"}
 
 
 async def quiet(served: Served) -> None:
-    """Let the daemon look at rest after the last admission; not where it polls rarely."""
+    """Wait until steering has decided on the idle node. This needs a short poll interval."""
     await quiet_lists(served)
     await until(lambda: decided(served), "a decision")
 
 
 async def quiet_lists(served: Served) -> None:
-    """Have Lists show the pods unchanged for a while."""
+    """Read two Lists that are ``QUIET_SECONDS`` apart on the daemon's clock."""
     await served.poller.live(timeout_seconds=LIMIT_SECONDS)
     served.clock.skip(QUIET_SECONDS)
     await served.poller.live(timeout_seconds=LIMIT_SECONDS)
-    # Steering looks at a List shortly after it; by the next poll it has done so.
+    # Steering processes a List shortly after it arrives, and has done so by the next poll.
     await served.listed(1)
 
 
 def published(site: Site, resource: ResourceName) -> Mapping[str, tuple[int, ...]]:
-    """What the kubelet has been told of the devices' NUMA nodes."""
+    """Return each device's NUMA nodes as they were last published to the kubelet."""
     known = site.kubelet.published(resource)
     return {one.id: one.nodes for one in known.values()}
 

@@ -40,7 +40,7 @@ UNKNOWING = {"state-unknown", "failed", "kubelet-just-started", "held-off-after-
 
 @dataclass
 class Published:
-    """A resource that is published, or is not taken in time."""
+    """A fake published resource. ``taken`` says whether the kubelet receives its device lists in time."""
 
     withheld: int = 0
     taken: bool = True
@@ -58,7 +58,7 @@ class Published:
 
 @dataclass
 class Checkpoint:
-    """What the kubelet writes down, in memory."""
+    """A fake of the kubelet's checkpoint: ``written`` is the file, and ``devices`` what was last read."""
 
     written: dict[ResourceName, frozenset[DeviceId]] | None = None
     devices: dict[ResourceName, frozenset[DeviceId]] | None = None
@@ -71,7 +71,11 @@ class Checkpoint:
 
 @dataclass
 class World:
-    """The kubelet as the steerer sees it, on a clock of its own."""
+    """A steering controller, and the fake kubelet that it sees, on a virtual clock.
+
+    This object serves as the controller's poller and as the probe's source of the kubelet's settings. Its
+    PodResources calls fail unless ``answers``, and its settings cannot be found unless ``known``.
+    """
 
     now: float = 1000.0
     answers: bool = True
@@ -112,12 +116,12 @@ class World:
         self.steerer.start()
 
     def reload(self, **changes):
-        """Go on with other settings."""
+        """Reload the controller with these changes to its settings."""
         self.settings = replace(self.settings, **changes)
         self.steerer.reload(self.settings)
 
     def follow_allocatable(self, *, on):
-        """Nobody else's devices are of interest."""
+        """Do nothing: this node has no devices of other plugins."""
 
     async def find(self):
         return KnownKubelet(problem="" if self.known else "on purpose", passing=True)
@@ -134,7 +138,7 @@ class World:
         return replace(node, policy=None, problem=known.problem) if known.problem else node
 
     async def live_allocatable(self, *, timeout_seconds):
-        # Asked again and again, the kubelet takes its time.
+        # Advance the clock, so that a caller that polls reaches its deadline.
         self.now += timeout_seconds / 2
         return ALLOCATABLE
 
@@ -144,7 +148,7 @@ class World:
         self.node_state.observed(Observation(tuple(self.pods.values()), ALLOCATABLE, self.now))
 
     async def step(self, what, number):
-        """Let something happen."""
+        """Apply the event ``what``, with ``number`` as its random input, and let the controller react."""
         resource = (GPU, VF)[number % 2]
         ids = frozenset((DEVICES[resource][number % 6].id,))
         match what:
@@ -187,7 +191,7 @@ class World:
         await self.steerer.look()
 
     def check(self):
-        """What is published is what is decided, and nothing where the state is not known."""
+        """Assert that the decision is published, and that nothing is withheld while the state is unknown."""
         status = self.steerer.status
         withheld = {resource: one.withheld for resource, one in self.published.items() if one.withheld}
         assert withheld == dict(status.decision.withheld)

@@ -1,8 +1,8 @@
 """The shell commands that documents show.
 
-``sh``: every line is a command. ``console``: lines after ``$ `` are, the others are what they print. A block
-that does not say what it is counts as commands if it begins like one. Comments after a command, and lines
-that go on in the next one, are as in a shell.
+In an ``sh`` block, every line is a command. In a ``console`` block, lines that start with ``$ `` are
+commands, and the others are their output. A block without a language counts as ``sh`` if it begins with a
+known program. Comments and continuation lines work as in a shell.
 
 A ``text`` block after "You should see" is an excerpt of the previous command's output.
 """

@@ -1,4 +1,4 @@
-"""A node to examine: a fake host and an emulated kubelet, both to be spoiled, and the findings in reach."""
+"""A fake host and an emulated kubelet that tests can break, and helpers to query ``doctor``'s findings."""
 
 from __future__ import annotations
 
@@ -68,7 +68,10 @@ class Report:
         return self.one(check, Level.WARNING, code, *values)
 
     def assert_remedied(self, finding: str, words: str, *, after: Report) -> None:
-        """The advice of ``CHECK CODE`` has the words, and ``after`` has neither it nor a new one as bad."""
+        """Assert that the advice of the finding ``CHECK CODE`` contains ``words``, and that it helped.
+
+        ``after`` must have neither the finding nor a new one of at least its severity.
+        """
         found, *_ = self.with_code(*finding.split())
         assert words in found.advice
         assert not after.with_code(*finding.split())
@@ -80,7 +83,10 @@ class Report:
 
 @dataclass
 class Patient:
-    """``facts`` and ``examine`` take changes of the daemon's configuration, by top key."""
+    """The node that ``doctor`` examines.
+
+    The keyword arguments of ``facts`` and ``examine`` replace top-level keys of the daemon's configuration.
+    """
 
     site: Site
     env: Mapping[str, str] = field(default_factory=dict)
@@ -97,7 +103,7 @@ class Patient:
         file = self.site.root / name
         document = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", **keys}
         file.write_text(write_yaml(document))
-        os.utime(file, (0, 0))  # from before the kubelet's start
+        os.utime(file, (0, 0))  # Older than the kubelet's start.
         return file
 
     async def facts(self, *, reach: Mapping[str, Any] | None = None, **changes: Any) -> Facts:

@@ -1,8 +1,9 @@
-"""A small API server for tests and demos: lists and watches pods and DRA objects, takes Events and objects.
+"""A small fake API server. It lists and watches pods and DRA objects, and stores Events and other objects.
 
-It behaves as the real one where clients depend on it: one growing resource version, field selectors on the
-node's name, chunked watch streams of one JSON object per line, bookmarks, 410 Gone for versions that it has
-forgotten, 409 for an Event or object whose name is taken or that has changed, keep-alive connections.
+It behaves like the real one where clients depend on that. There is one increasing resource version. Field
+selectors work on the node's name. Watch streams are chunked, with one JSON object per line, and have
+bookmarks. A forgotten version gets 410 Gone. An Event or object whose name is taken, or that has changed,
+gets 409. Connections are kept alive.
 """
 
 from __future__ import annotations
@@ -33,13 +34,15 @@ _DRA_KINDS = {
 
 
 class FakeApiServer:
-    """State and switches; any thread may call the methods. ``requests`` are (method, path, query) so far.
+    """The server's objects, and the faults that tests can switch on. Any thread may call the methods.
 
-    ``kubelets`` are the configurations of the nodes' kubelets. ``refuse`` has a status per refused call:
-    ``list``, ``watch``, ``events``, ``configz``, ``objects``, ``namespaces``, or a DRA resource such as
-    ``resourceslices``; ``refuse_once``: for the next one only. ``retry_after`` is the header of these
-    responses. ``connections`` are the open ones. ``verbs`` limits a resource, with its subresources, to some
-    verbs of RBAC: ``{"nodes": ["get"]}``.
+    ``requests`` records each request as (method, path, query), and ``connections`` has the open connections.
+    ``kubelets`` maps a node to its kubelet's configuration.
+
+    ``refuse`` maps a kind of call to the error status that it gets: ``list``, ``watch``, ``events``,
+    ``configz``, ``objects``, ``namespaces``, or a DRA resource such as ``resourceslices``. ``refuse_once``
+    does the same for the next call only. ``retry_after`` is the Retry-After header of error responses.
+    ``verbs`` limits a resource, with its subresources, to some RBAC verbs: ``{"nodes": ["get"]}``.
     """
 
     def __init__(self) -> None:
@@ -101,7 +104,7 @@ class FakeApiServer:
 
     @contextmanager
     def serving(self, port: int = 0, *, tls: ssl.SSLContext | None = None) -> Iterator[str]:
-        """Serve on 127.0.0.1 while the context is open; give the URL. Plain HTTP without ``tls``."""
+        """Serve on 127.0.0.1 while the context is open, and yield the URL. Without ``tls``, use HTTP."""
         fake = self
 
         class Handler(_Handler):
@@ -132,7 +135,7 @@ class FakeApiServer:
         return item
 
     def listed(self, selects: Selects, *, limit: int = 0, start: str = "") -> Object:
-        """Return a list; with a ``limit`` a page, from where ``metadata.continue`` of the last one said."""
+        """Return a list. With ``limit``, return one page; ``start`` is the previous page's continue token."""
         with self.changed:
             items = [item for kind in self.by_kind.values() for item in kind.values() if selects(item)]
             meta = {"resourceVersion": str(self._version)}
@@ -143,7 +146,7 @@ class FakeApiServer:
         return {"metadata": meta, "items": items}
 
     def watched(self, selects: Selects, version: int) -> Iterator[Object]:
-        """Give the changes after a version until the watch is ended, which it may be at once."""
+        """Yield the changes after ``version`` until ``hang_up``, even if that precedes the first read."""
         return self._watched(selects, version, self._era)
 
     def _watched(self, selects: Selects, version: int, era: int) -> Iterator[Object]:
@@ -230,7 +233,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._list("Pod", query)
 
     def _list(self, kind: str, query: Mapping[str, str]) -> None:
-        # As the real one: its cache knows no pages.
+        # Like the real server, ignore the limit for a list from the cache.
         limit = 0 if query.get("resourceVersion") == "0" else int(query.get("limit", 0))
         self._answer(
             200, self.api.listed(_selects(query, kind), limit=limit, start=query.get("continue", ""))
@@ -327,7 +330,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.close_connection = True
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the base class's name
-        """Stay quiet."""
+        """Suppress the access log."""
 
 
 def _configz_of(path: str) -> str:

@@ -23,7 +23,7 @@ class FakeObjects:
         return (404, _status("not found")) if found is None else (200, found)
 
     def create(self, collection: str, item: Object) -> Answer:
-        """Take a new object, 409 if there is one of its name."""
+        """Store a new object, or return 409 if its name is taken."""
         path = f"{collection}/{item['metadata']['name']}"
         with self._lock:
             if path in self.by_path:
@@ -31,7 +31,7 @@ class FakeObjects:
             return 201, self._stored(path, item)
 
     def replace(self, path: str, item: Object) -> Answer:
-        """Take a changed object, 409 if it names another version than the present one."""
+        """Replace an object, or return 409 if its resource version is not the current one."""
         with self._lock:
             if path not in self.by_path:
                 return 404, _status("not found")
@@ -41,7 +41,7 @@ class FakeObjects:
             return 200, self._stored(path, item)
 
     def patch_status(self, path: str, patch: Object) -> Answer:
-        """Merge the patch's status fields, 409 if it names another version than the present one."""
+        """Merge the patch's fields, or return 409 if its resource version is not the current one."""
         status, item = self.get(path)
         if status != 200:
             return status, item

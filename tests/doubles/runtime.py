@@ -1,7 +1,8 @@
-"""A container runtime for tests: NRI's other side on a real socket, as strict as the one in Go.
+"""A fake container runtime: the runtime's side of NRI on a real socket, as strict as the Go library.
 
-It keeps its containers with the cpusets that the plugin has set, as containerd does it: its events come one
-at a time, a plugin that is late or breaks the protocol is dropped, and the container starts without it.
+Like containerd, it keeps its containers with the cpusets that the plugin has set, and sends one event at a
+time. If the plugin responds late or violates the protocol, the runtime disconnects it, and the container
+starts without its adjustments.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from .runtime_messages import container_message, pod_message, resources_message
 
 
 class FakeRuntime:
-    """``pods`` and ``containers`` are by id, as they are now; ``dropped`` says why plugins were dropped."""
+    """``pods`` and ``containers`` are the current ones by id. ``dropped`` has each disconnect's reason."""
 
     def __init__(self, socket: Path, behaviour: Behaviour | None = None) -> None:
         self.socket = socket
@@ -39,7 +40,7 @@ class FakeRuntime:
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Listen. What exists outlasts it: entered again, it is the runtime after a restart."""
+        """Listen on the socket. Pods and containers persist, so entering again simulates a restart."""
         self.socket.unlink(missing_ok=True)
         accepted: set[asyncio.Task[None]] = set()
 
@@ -59,7 +60,7 @@ class FakeRuntime:
             await asyncio.gather(*tasks, return_exceptions=True)
 
     async def until_connected(self, *, connected: bool = True) -> None:
-        """Wait for a plugin that has been synchronised, or for there to be none."""
+        """Wait until a plugin is synchronized, or, if not ``connected``, until there is no plugin."""
         while (self.plugin is not None) != connected:
             self._changed.clear()
             await self._changed.wait()
@@ -69,7 +70,7 @@ class FakeRuntime:
         if self._connection is not None:
             self._connection.end("dropped")
 
-    # What a kubelet asks for.
+    # The operations that a kubelet requests.
 
     async def create_container(self, container: Container) -> Container:
         """Create a container; ``PeerError`` if the plugin makes it fail."""
@@ -122,7 +123,7 @@ class FakeRuntime:
             await self._tell(Event.REMOVE_CONTAINER, "RemoveContainer", container, container.pod_id)
 
     async def undo_container(self, id_: str) -> None:
-        """Take a creation back that the kernel has refused, as CRI-O does."""
+        """Roll back a creation that the kernel has rejected, as CRI-O does."""
         async with self._events:
             container = replace(self.containers.pop(id_), state=ContainerState.UNKNOWN)
             answer = await self._ask("StopContainer", container)
@@ -208,7 +209,7 @@ class FakeRuntime:
             await self.send("StateChange", change.SerializeToString())
 
     async def send(self, method: str, payload: bytes) -> bytes:
-        """Call the plugin; without one, and if it is late or lost, the answer is empty."""
+        """Call the plugin. Return no bytes if no plugin is connected, or if it times out or disconnects."""
         connection = self._connection
         if connection is None:
             return b""
@@ -216,7 +217,7 @@ class FakeRuntime:
             return await connection.call(method, payload)
         except PeerError as error:
             if error.code.isdigit():
-                raise  # the plugin has answered with an error: the operation fails
+                raise  # The plugin has returned an error, which fails the operation.
             connection.end(str(error))
             return b""
 

@@ -1,4 +1,4 @@
-"""One plugin at the fake runtime: its registration, and calls to it."""
+"""The fake runtime's connection to one plugin: its registration, and calls to it."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Behaviour:
 
 
 class PluginConnection:
-    """One plugin. ``ended`` has an exception, ``PeerError``, when the connection is over."""
+    """One plugin's connection. When it closes, the future ``ended`` fails with ``PeerError``."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class PluginConnection:
     def end(self, reason: str) -> None:
         if not self.ended.done():
             self.ended.set_exception(PeerError(reason, code="UNAVAILABLE"))
-            self.ended.exception()  # nobody has to wait for it
+            self.ended.exception()  # Otherwise asyncio warns if the future is never awaited.
 
     def close(self) -> None:
         self.end("closed")
@@ -113,7 +113,7 @@ class PluginConnection:
             self.end(str(error))
 
     async def _answer(self, call: Call) -> bytes:
-        """Answer the plugin; RegisterPlugin as late as a runtime may: after it has configured the plugin."""
+        """Handle the plugin's call. RegisterPlugin returns as late as a runtime may: after Configure."""
         if call.method == "RegisterPlugin":
             request = pb.RegisterPluginRequest.FromString(call.payload)
             self._registered.set_result(Identity(request.plugin_name, request.plugin_idx))

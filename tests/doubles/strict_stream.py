@@ -1,7 +1,7 @@
-"""How the runtime in Go reads a stream, for the fake: stricter than the protocol says.
+"""Gives the fake runtime the limits with which the Go library reads a stream, beyond the protocol's.
 
-It queues at most 256 frames (nri ``pkg/net/multiplex``), and reads through a buffer of 4096 bytes: a frame
-has to fit into that, or, within a message's data, into what is left of the data.
+The library queues at most 256 frames (nri ``pkg/net/multiplex``), and reads through a buffer of 4096 bytes. A
+frame must fit into that buffer or, in the middle of a message's data, into the rest of the data.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ BUFFER_BYTES = 4096
 
 
 class StrictStream:
-    """Passes frames on to ``receive``, or says once, with ``broken``, why it cannot go on."""
+    """Passes frames to ``receive``. If one exceeds a limit, calls ``broken`` once with the reason."""
 
     def __init__(self, receive: Receiver, broken: Callable[[str], None]) -> None:
         self._receive = receive

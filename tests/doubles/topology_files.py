@@ -67,7 +67,7 @@ def rocm_smi(layout: Sequence[str], links: str | None = None) -> str:
 
 
 def smi(layout: Sequence[str], links: str | None = None) -> str:
-    """Return the matrix as the program prints it."""
+    """Return the output of ``nvidia-smi topo -m``."""
     cards = sorted(cards_of(layout), key=lambda card: not card.is_gpu)
     names = "\t".join(card.name for card in cards)
     lines = [f"\t\x1b[4m{names}\tCPU Affinity\tNUMA Affinity\tGPU NUMA ID\x1b[0m"]

@@ -29,7 +29,7 @@ def review(name, node="n1", *, uid=None, **request):
 
 
 class ScriptedDaemon:
-    """Responds with ``response``, if ``running`` is set."""
+    """A fake daemon that returns ``response``. Requests wait while ``running`` is cleared."""
 
     def __init__(self):
         self.response = {"steered": True, "numaNodes": [0]}
@@ -67,6 +67,8 @@ class ScriptedDaemon:
 
 
 class Site:
+    """The gate's environment: the fake API server, a ``ScriptedDaemon`` per node, and the certificate."""
+
     def __init__(self, directory):
         self.api, self.daemons, self.directory = FakeApiServer(), {}, directory
 

@@ -1,6 +1,7 @@
-"""Six scripted device plugins that behave as the vendors' do, in a test's event loop or as a process.
+"""Six fake device plugins that behave like the vendors' own, in a test's event loop or as a process.
 
-``python -m personas --help`` says how to run one.
+A ``Vendor`` describes a real plugin's behaviour as data, and a ``Persona`` is a running fake that follows
+such a description. ``python -m personas --help`` says how to run one.
 """
 
 from personas.persona import Persona

@@ -1,7 +1,7 @@
-"""One persona as a process: it crashes with the vendor's exit code, and signals act as on the vendor.
+"""Runs one fake vendor plugin as a process, with the real plugin's exit codes and handling of signals.
 
-Each thing that happens is a JSON object on a line of its own on standard output. SIGHUP reads the devices'
-file again. SIGUSR1 ends the ListAndWatch streams.
+Each event is printed to standard output as a line of JSON. SIGHUP rereads the file of devices. SIGUSR1 ends
+the ListAndWatch streams.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def _tell(event: str, **more: object) -> None:
 
 
 def _objects(text: str) -> list[dict[str, Any]]:
-    """Return the devices: of the JSON array itself, or of the file with this path."""
+    """Parse the devices from ``text``, which is a JSON array or the path of a file that contains one."""
     found: list[dict[str, Any]] = json.loads(text if text.startswith("[") else Path(text).read_text())
     return found
 
@@ -44,7 +44,7 @@ def _devices(objects: Sequence[dict[str, Any]]) -> list[Device]:
 
 
 def _read_again(persona: Persona, source: str) -> None:
-    """Take over the devices of the file: their health by the vendor's way, if they are the same ones."""
+    """Reread the devices. If only their health has changed, report that as the vendor's plugin would."""
     objects = _objects(source)
     devices = _devices(objects)
     if [(one.id, one.nodes) for one in devices] != [(one.id, one.nodes) for one in persona.service.devices]:
@@ -57,7 +57,7 @@ def _read_again(persona: Persona, source: str) -> None:
 
 
 class Reporter:
-    """Tells what has happened to a persona since it was asked last."""
+    """Prints a persona's calls and registrations, each once."""
 
     def __init__(self, persona: Persona) -> None:
         self._persona = persona
@@ -78,7 +78,7 @@ class Reporter:
             await self._persona.changed.wait()
 
     def tell_end(self, end: Exit) -> int:
-        """Return the exit code."""
+        """Print the remaining events and the exit, and return the exit code."""
         self.tell()
         _tell("exit", code=end.code, reason=end.reason)
         return end.code

@@ -1,4 +1,4 @@
-"""The life of a vendor's process: start, registration, restarts of its server, its end."""
+"""The life cycle of a fake vendor plugin: start, registration, restarts of its server, and exit."""
 
 from __future__ import annotations
 
@@ -41,13 +41,15 @@ def _crash(end: Exit) -> _End:
 
 
 class Persona:
-    """A vendor's device plugin on the event loop, or a process's only one.
+    """A fake device plugin that behaves as ``vendor`` describes. Its process is simulated by a task.
 
-    ``directory`` is what it takes for the kubelet's device-plugins; it must exist. The vendor's times are
-    multiplied by ``pace``. ``exited`` is None while it lives. ``started`` is in names of sockets that have
-    the time. ``on_crash`` is called before a crash is tidied up. With a ``registry``, its folder for the
-    kubelet's plugin watcher, it serves there and waits to be found. ``kubelet_socket`` is NVIDIA's variable
-    KUBELET_SOCKET. As an async context manager: started on entry, killed on exit.
+    ``directory`` must exist, and stands for the kubelet's device-plugins directory. If ``registry`` is given,
+    the plugin serves in that directory instead, and waits for the kubelet's plugin watcher to find it.
+    ``kubelet_socket`` corresponds to NVIDIA's variable KUBELET_SOCKET.
+
+    All the vendor's durations are multiplied by ``pace``. ``started`` is the time stamp in socket names that
+    have one. ``on_crash`` is called before the clean-up after a crash. ``exited`` is None while the plugin
+    runs. As an async context manager, the plugin starts on entry and is killed on exit.
     """
 
     def __init__(
@@ -96,7 +98,7 @@ class Persona:
         await self.kill()
 
     def start(self) -> None:
-        """Start a process: the first, or the next one after an end."""
+        """Start the process, for the first time or after an exit."""
         assert self._task is None or self._task.done(), "it runs already"
         self.exited = None
         self._restarting = False
@@ -106,7 +108,7 @@ class Persona:
         self._task = asyncio.create_task(self._run())
 
     async def terminate(self) -> None:
-        """Send SIGTERM, and return when the process has ended (a stopped one: after ``cont``)."""
+        """Send SIGTERM, and wait for the exit. A stopped process exits only after ``cont``."""
         await self.service.running.wait()
         how = self.vendor.on_terminate
         await self._end_with(_End(Exit(how.code, "terminated"), how))
@@ -116,7 +118,7 @@ class Persona:
         await self._end_with(_crash(_KILLED))
 
     def stop(self) -> None:
-        """Send SIGSTOP: it accepts connections and calls, and answers nothing."""
+        """Send SIGSTOP: the plugin accepts connections and calls, but does not respond."""
         self.service.running.clear()
 
     def cont(self) -> None:
@@ -124,7 +126,7 @@ class Persona:
         self.service.running.set()
 
     async def until(self, condition: Callable[[], object], *, seconds: float = PATIENCE_SECONDS) -> None:
-        """Return once a condition on calls, streams, registrations or the end holds; ``TimeoutError``."""
+        """Wait for a condition on calls, streams, registrations or the exit. Raises ``TimeoutError``."""
         async with asyncio.timeout(seconds):
             await self.changed.until(lambda: condition() or None)
 
@@ -134,7 +136,7 @@ class Persona:
         return self.registrations.count(Registered.ACCEPTED)
 
     def asked(self, method: str) -> list[tuple[tuple[str, ...], ...]]:
-        """Return the ids of all calls of Allocate, or of GetPreferredAllocation: by call and container."""
+        """Return the ids in each Allocate or GetPreferredAllocation call, by call and by container."""
         field = "devices_ids" if method == "Allocate" else "available_deviceIDs"
         return [
             tuple(tuple(getattr(one, field)) for one in call.request.container_requests)  # type: ignore[attr-defined]
@@ -143,7 +145,7 @@ class Persona:
         ]
 
     def crash(self, end: Exit) -> None:
-        """End the process as if by itself, unless it has ended; the socket file stays."""
+        """Crash the process, unless it is already exiting. The socket file stays."""
         if not self._ending.done():
             self._on_crash(end)
             self._ending.set_result(_crash(end))
@@ -152,7 +154,8 @@ class Persona:
         if self._task is not None:
             if not self._ending.done():
                 self._ending.set_result(end)
-            # Whoever waits may be a call to this vendor, which its end cancels.
+            # The caller may be handling a call to this plugin, which the exit cancels. Unlike a plain await,
+            # asyncio.wait does not pass that cancellation on to the task.
             await asyncio.wait({self._task})
             self._task.result()
 
@@ -192,7 +195,7 @@ class Persona:
             await self._restart()
 
     def _reason_to_restart(self) -> float | None:
-        """Return the seconds until the vendor notices what has changed in the directory."""
+        """Return the delay until the plugin reacts to a change in the directory, or None without one."""
         kubelet = socket_identity(self._kubelet_socket)
         if self.vendor.kubelet_new_seconds is not None and kubelet not in (None, self._seen):
             return self.vendor.kubelet_new_seconds
@@ -251,7 +254,7 @@ class Persona:
         return waited
 
     async def _wait_to_retry(self, rule: Retry, tries: int) -> int:
-        """Return the number of tries so far: none after a new kubelet.sock."""
+        """Wait before the next attempt. Return the count of attempts, or 0 if it had given up until now."""
         created = asyncio.create_task(self.changed.until(self._kubelet_is_new))
         pause = asyncio.create_task(self._pause(rule.every_seconds))
         given_up = bool(rule.tries) and tries >= rule.tries
@@ -297,7 +300,7 @@ class Persona:
             return
         while True:
             await self._pause(every)
-            # The vendor's seconds are longer than it takes to register, at any pace.
+            # The real interval is longer than a registration takes. Keep that order at any pace.
             await self.changed.until(lambda: not self._restarting or None)
             self.service.publish()
             # Fifty lists a second would cost more than the rest of a test: slow down to the real interval.

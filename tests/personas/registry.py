@@ -1,4 +1,4 @@
-"""The vendor's side of the kubelet's plugin watcher: it asks, instead of being told by Register."""
+"""The service that the kubelet's plugin watcher calls on a plugin that does not call Register."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from numaplace.adapters.kubelet.api import pluginregistration_pb2_grpc as rpc
 from personas.service import Context, Registered, VendorService
 
 SEEN_AS = Path("/var/lib/kubelet/plugins_registry")
-"""Where the vendor takes its folder to be: its endpoint is a path below, wherever the folder really is."""
+"""The directory as the plugin sees it. It reports an endpoint below this path, wherever it really is."""
 
 
 def serve_registry(
     server: aio.Server, service: VendorService, endpoint: str, *, on_status: Callable[[Registered], None]
 ) -> None:
-    """Add the service to the vendor's server. ``on_status`` gets what the plugin watcher has decided."""
+    """Add the service to the plugin's server. ``on_status`` receives the plugin watcher's verdict."""
     answers = _RegistryService(service, endpoint, on_status=on_status)
     rpc.add_RegistrationServicer_to_server(answers, server)
 
 
 class _RegistryService(rpc.RegistrationServicer):
-    """Answers the plugin watcher."""
+    """Responds to the plugin watcher's calls."""
 
     def __init__(
         self, service: VendorService, endpoint: str, *, on_status: Callable[[Registered], None]

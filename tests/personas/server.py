@@ -1,4 +1,4 @@
-"""One start of a vendor's server, whose socket file outlives it when the vendor's would."""
+"""A fake vendor plugin's gRPC server, which can leave its socket file behind as the real plugin would."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ _GRACE_SECONDS = 1.0
 
 
 class VendorServer:
-    """A gRPC server. Its socket is bound through the folder's descriptor.
+    """A gRPC server whose socket is bound through a file descriptor of its directory.
 
-    So the path may be longer than Linux allows, as Go's programs do it, and grpcio, which removes the path of
-    each server that stops, does not find it once the descriptor is another file's.
+    This has two purposes. The path may exceed Linux's limit for socket addresses, as with Go programs. And
+    grpcio, which removes the socket of each server that stops, cannot find the file once the descriptor
+    points elsewhere.
     """
 
     def __init__(self, path: Path) -> None:
@@ -35,7 +36,10 @@ class VendorServer:
         self.socket = socket_identity(self.path)
 
     async def stop(self, *, gently: bool = False, leaves_socket: bool = False) -> None:
-        """Stop. ``gently``: calls under way may finish. The path is removed, whoever has bound it since."""
+        """Stop the server. With ``gently``, calls in progress may finish.
+
+        Unless ``leaves_socket``, the socket file is removed, even if another server has bound it since.
+        """
         nothing = os.open(os.devnull, os.O_RDONLY)
         os.dup2(nothing, self._folder, inheritable=False)
         os.close(nothing)

@@ -1,4 +1,4 @@
-"""What a vendor answers, and a record of what it was asked."""
+"""The DevicePlugin service of a fake vendor plugin, which records the calls that it receives."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ class Call:
 
 
 _Lists = asyncio.Queue[pb.ListAndWatchResponse | None]
-"""The lists that a stream has still to send; None is its end."""
+"""The device lists that a stream has yet to send. None ends the stream."""
 
 
 class VendorService(rpc.DevicePluginServicer):
-    """Answers as the vendor does. ``on_death`` gets the process's end where a call causes it.
+    """Responds as the vendor's plugin does, and calls ``on_death`` where that plugin would crash.
 
-    ``options`` may be replaced at any time. ``allocate_hook`` is awaited in each Allocate; what it returns
-    is the answer, unless that is None.
+    ``options`` may be replaced at any time. ``allocate_hook`` is awaited in each Allocate, and its result
+    becomes the response unless it is None.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class VendorService(rpc.DevicePluginServicer):
         self._on_death = on_death
         self._streams: list[_Lists] = []
         self._handlers: list[_Lists] = []
-        """Those that wait for the next list, longest first; their streams may be closed."""
+        """The stream handlers that wait for a list, longest wait first. Their streams may be closed."""
         self._doomed: Exit | None = None
         self.ending = False
 
@@ -89,7 +89,7 @@ class VendorService(rpc.DevicePluginServicer):
         self._handlers.clear()
 
     def restarted(self) -> None:
-        """Take note of a server that was restarted within the process."""
+        """Update the state after the server has restarted within the same process."""
         self.ending = False
         self._handlers = [handler for handler in self._handlers if handler in self._streams]
         if self.vendor.stream_closed_at_next_list:
@@ -101,7 +101,7 @@ class VendorService(rpc.DevicePluginServicer):
             self.publish()
 
     def set_health(self, *ids: str, healthy: bool) -> None:
-        """Change devices' health; the list is sent in the vendor's way."""
+        """Change the devices' health, and send lists as the vendor's plugin would."""
         changed = [one for one in self.devices if one.id in ids and one.healthy is not healthy]
         for number, one in enumerate(changed, start=1):
             self._devices[one.id] = replace(one, healthy=healthy)
@@ -115,7 +115,7 @@ class VendorService(rpc.DevicePluginServicer):
         self.set_health(*ids, healthy=False)
 
     def publish(self) -> None:
-        """Send the list as it is; where a stream was closed before, that may be the process's end."""
+        """Send the current list. Some vendors' plugins crash instead if a stream was closed earlier."""
         if self._doomed is not None:
             self._on_death(self._doomed)
             return
@@ -205,7 +205,7 @@ class VendorService(rpc.DevicePluginServicer):
         self.changed.notify()
 
     async def _die(self, error: CrashError) -> NoReturn:
-        """Report the end; the answer never comes."""
+        """Report the crash, and never respond."""
         self._on_death(error.exit)
         while True:
             await asyncio.Event().wait()

@@ -1,4 +1,4 @@
-"""What tells one vendor's device plugin from another, as data: a plugin's life cycle, lists and answers."""
+"""Describes a vendor's device plugin as data: its life cycle, device lists and responses."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from numaplace.core.model.names import DeviceId
 
 @dataclass(frozen=True, slots=True)
 class Exit:
-    """The end of a process: its exit code (minus a signal's number), and why."""
+    """A process's exit code and the reason for it. A negative code is the signal that killed it."""
 
     code: int
     reason: str = ""
@@ -28,14 +28,15 @@ class CrashError(Exception):
 
 
 class RefusedError(Exception):
-    """Raised where the vendor answers with an error."""
+    """Raised where the vendor's plugin responds with an error."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Retry:
-    """Tries again after a pause; after ``tries`` in a row (0: no limit) only when kubelet.sock is new.
+    """How a plugin retries Register: after a pause of ``every_seconds``.
 
-    ``on_creation``: a new kubelet.sock ends the pause.
+    After ``tries`` failures in a row, it waits for a new kubelet.sock; 0 means no limit. With
+    ``on_creation``, a new kubelet.sock also ends the pause.
     """
 
     every_seconds: float
@@ -45,9 +46,10 @@ class Retry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Termination:
-    """What SIGTERM does. ``eof``: streams end with the status OK; otherwise their connection breaks.
+    """How a plugin reacts to SIGTERM.
 
-    The process ends ``linger_seconds`` after its server.
+    With ``eof``, its streams end with the status OK; otherwise their connection breaks. The process exits
+    ``linger_seconds`` after its server has stopped.
     """
 
     code: int = 0
@@ -65,10 +67,10 @@ class Topology(Enum):
 
 
 Prefer = Callable[[pb.ContainerPreferredAllocationRequest, Mapping[str, Device]], Sequence[str]]
-"""Gets the request and the devices by id; may raise ``CrashError`` or ``RefusedError``."""
+"""Chooses ids, given the request and the devices by id. May raise ``CrashError`` or ``RefusedError``."""
 
 Content = Callable[[str, Sequence[tuple[int, Device]]], pb.ContainerAllocateResponse]
-"""Gets the resource, and the container's devices with their places in the list."""
+"""Builds an Allocate response from the resource, and the container's devices with their list indexes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,44 +83,44 @@ class Vendor:
     content: Content
 
     socket: str
-    """The own socket; ``{started}`` grows with each start, ``{resource64}`` is the resource in base64."""
+    """The socket's name. ``{started}`` grows with each start; ``{resource64}`` is the resource in base64."""
 
     start_seconds: float
-    """From the start of the process to Register."""
+    """The time from the start of the process to Register."""
 
     no_kubelet: Retry | Exit
-    """On a Register that finds no kubelet.sock, or nobody behind it."""
+    """The reaction if kubelet.sock is missing, or no server listens on it."""
 
     refused: Retry | Exit
-    """On a Register that gets an error."""
+    """The reaction if Register returns an error."""
 
     kubelet_new_seconds: float | None
-    """From a new kubelet.sock to the restart of the server and another Register; None: it is not noticed."""
+    """The time from a new kubelet.sock until the plugin restarts its server and registers; None for never."""
 
     socket_lost_seconds: float | None
-    """The same from the deletion of the own socket; None: it is not noticed."""
+    """The same time after the plugin's own socket is deleted; None for never."""
 
     on_terminate: Termination
 
     registers_twice: bool = False
-    """After it has waited for kubelet.sock."""
+    """The plugin restarts its server and registers again if it had to wait for kubelet.sock."""
 
     stream_closed: Exit | None = None
-    """The end when the kubelet's side ends a stream."""
+    """How the plugin exits when the kubelet closes a ListAndWatch stream; None if it keeps running."""
 
     stream_closed_at_next_list: bool = False
-    """That end comes with the next list; a restarted server has the same effect."""
+    """That exit happens only when the next list is sent. A restart of the server causes it too."""
 
     list_every_seconds: float | None = None
-    """A list is sent at this interval, changed or not; changes wait for it."""
+    """The interval at which the list is sent, changed or not. Without ``list_on_change``, changes wait."""
 
     list_on_change: bool = True
     empty_list_first: bool = False
     one_list_per_device: bool = False
-    """Each device that becomes unhealthy makes a message of its own."""
+    """The plugin sends a separate list for each device whose health changes."""
 
     one_stream_per_list: bool = False
-    """Of several streams one gets the list: that which has waited longest."""
+    """If several streams are open, only the one that has waited longest gets the list."""
 
     closed_stream_takes_a_list: bool = False
     """The handler of a closed stream keeps waiting, and the list that it gets is lost."""
@@ -126,21 +128,21 @@ class Vendor:
     topology: Topology = Topology.TRUE
 
     prefer: Prefer | None = None
-    """None: GetPreferredAllocation is not announced; called all the same, it answers empty."""
+    """With None, the plugin does not announce GetPreferredAllocation, and returns an empty response to it."""
 
     allocates_unhealthy: bool = False
     last_of_batch_for_all: bool = False
     """All containers of one Allocate get the devices of the last."""
 
     pre_start_error: str = ""
-    """PreStartContainer, which none of them announces, fails with it."""
+    """The error of PreStartContainer. None of these plugins announces that call."""
 
     def devices(self, nodes: Sequence[int]) -> tuple[Device, ...]:
         """Return healthy devices with ids of the vendor's kind, one per given NUMA node."""
         return tuple(Device(DeviceId(self.make_id(number)), (node,)) for number, node in enumerate(nodes))
 
     def published(self, device: Device) -> pb.Device:
-        """Return the device as it stands in a list."""
+        """Return the device as the plugin lists it in ListAndWatch."""
         message = pb.Device(ID=device.id, health="Healthy" if device.healthy else "Unhealthy")
         if self.topology is Topology.MINUS_ONE:
             message.topology.nodes.add(ID=-1)

@@ -1,4 +1,4 @@
-"""Six vendors' device plugins: what was seen when the real ones were run."""
+"""The behaviour of six vendors' device plugins, as observed by running the real programs."""
 
 from __future__ import annotations
 
@@ -75,7 +75,8 @@ def _intel_prefers(request: _Request, devices: Mapping[str, Device]) -> list[str
     if request.allocation_size == 0:
         raise CrashError(2, "size 0 in GetPreferredAllocation")
     _enough(request)
-    # nonePolicy, its default: the first id of each card in the request's order, then others. No must-include.
+    # nonePolicy, its default: the first id of each card in the request's order, then the other ids. It
+    # ignores the must-include ids.
     firsts: dict[str, str] = {}
     for device in request.available_deviceIDs:
         firsts.setdefault(device.partition("-")[0], device)

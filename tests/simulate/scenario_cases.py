@@ -1,7 +1,8 @@
-"""Case files of tests/cases/scenarios: a scenario, and what comes of it in each variant.
+"""Reads the files in tests/cases/scenarios. Each has a scenario, and its expected outcome in each variant.
 
-A variant may override parts of ``kubelet``, and replace ``placement`` and ``steps``. ``expect`` holds for
-each pod what is stated of it: of the container of a pod with one, or of those in ``containers``.
+A variant may override parts of ``kubelet``, and replace ``placement`` and ``steps``. ``expect`` has the
+expected values for each pod. They refer to the pod's only container, or are listed by container under
+``containers``.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ def parse(document: Document) -> Scenario:
 
 
 def pinned(document: Document) -> Document:
-    """Return the same node with a stock kubelet, and numaplace as its managers (enforcement ``nri``)."""
+    """Return the scenario with numaplace doing the work of the kubelet's managers (enforcement ``nri``)."""
     kubelet = document["kubelet"]
     policy = kubelet["topologyManagerPolicy"]
     theirs = {name for name in kubelet if name.startswith(("topologyManager", "cpuManager", "memoryManager"))}
@@ -57,7 +58,7 @@ def pinned(document: Document) -> Document:
 
 
 def stated(step: Document, expected: Document, *, node: Document) -> Document:
-    """Return of a create step's outcome what ``expected`` speaks of, in its form."""
+    """Return the parts of a create step's outcome that ``expected`` mentions, in the same form."""
     if "refused" in expected:
         return {"refused": step["reason"] if not step["admitted"] else None}
     if not step["admitted"]:

@@ -27,7 +27,10 @@ def container(name, cpus, vfs=0, *, marked=True):
 
 
 def scenario(pods, *, placement, kubelet=ALIGNING, pages=(16, 16), **more):
-    """Each NUMA node has 16 CPUs, 4 VFs and its GiB of ``pages``. A pod is a mapping, or its containers."""
+    """Return a scenario whose NUMA nodes each have 16 CPUs, 4 VFs, and hugepages as in ``pages`` (GiB).
+
+    Each of ``pods`` is a pod's mapping, or only its list of containers.
+    """
     nodes = [
         {"id": id_, "cpus": f"{16 * id_}-{16 * id_ + 15}", "memory": "64Gi", "hugepages-1Gi": f"{size}Gi"}
         for id_, size in enumerate(pages)

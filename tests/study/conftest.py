@@ -1,4 +1,4 @@
-"""The study lies beside the package, in the root of the repository."""
+"""Makes ``study`` importable: it is in the repository's root, outside the package."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pods as JSON, credentials of a fake API server, and waiting."""
+"""Helpers for the API client's tests: pods as JSON, fake credentials, and a raw TCP server."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ Connected = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[Non
 
 @asynccontextmanager
 async def raw_server(connected: Connected) -> AsyncIterator[str]:
-    """Give the URL of a server that does as ``connected`` does with each connection, and then closes it."""
+    """Yield the URL of a server that passes each connection to ``connected``, and then closes it."""
 
     handlers = set()
 
@@ -87,7 +87,7 @@ async def read_request(reader: asyncio.StreamReader) -> tuple[str, bytes]:
 
 @contextmanager
 def client_of(url: str, limits: Limits | None = None) -> Iterator[ApiClient]:
-    """Give a client; its kept connections are closed at the end."""
+    """Yield a client, and close its pooled connections afterwards."""
     client = ApiClient(FakeCredentials(url), user_agent="numaplace/test", limits=limits)
     try:
         yield client

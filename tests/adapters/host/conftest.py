@@ -21,7 +21,7 @@ def host(root: Path) -> FakeHost:
 
 @pytest.fixture
 def source(host: FakeHost) -> Callable[..., Source]:
-    """Makes a source of a kind on the host: source("gpu", vendor="amd")."""
+    """A function that creates a device source on the host, such as ``source("gpu", vendor="amd")``."""
 
     def make(kind: str, *, resource: str = "example.com/dev", **fields: Any) -> Source:
         return make_source(record(kind, fields), resource=ResourceName(resource), roots=host.roots)

@@ -14,7 +14,7 @@ CASES = Path(__file__).parents[2] / "cases/devices"
 
 
 def record(kind: str, fields: Mapping[str, Any]) -> Any:
-    """Make a kind's record from plain data; `any_of` are several sets of SR-IOV selectors."""
+    """Build a source's spec from plain data. ``any_of`` lists several sets of SR-IOV selectors."""
     if kind == "sriov":
         return SriovSpec(tuple(map(_selectors, fields.get("any_of", [fields]))))
     return SOURCES[kind].spec(**_plain(fields))

@@ -1,4 +1,7 @@
-"""The kubelet's side of both sockets, in the test's own event loop, misbehaving when told to."""
+"""Fakes of the kubelet's Registration and PodResources servers, with faults that tests can switch on.
+
+They run in the test's own event loop.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ PATIENCE_SECONDS = 60.0
 
 
 class Registered:
-    """One accepted registration: the request, what dialling back gave, and the lists of the stream."""
+    """An accepted registration: its request, the plugin's options, and the device lists received so far."""
 
     def __init__(self, request: dp.RegisterRequest, options: dp.DevicePluginOptions) -> None:
         self.request = request
@@ -34,7 +37,7 @@ class Registered:
 
 
 class KubeletSide(dp_rpc.RegistrationServicer):
-    """A Registration server as the kubelet's: dials back within Register, then follows ListAndWatch."""
+    """Like the kubelet, connects to the plugin during Register, and then reads its ListAndWatch stream."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -48,7 +51,7 @@ class KubeletSide(dp_rpc.RegistrationServicer):
         self._tasks: list[asyncio.Task[None]] = []
 
     async def start(self, *, clean: bool = True) -> None:
-        """Serve; as a kubelet, remove all sockets before."""
+        """Start serving. With ``clean``, first remove all sockets in the directory, as a kubelet does."""
         for left in self.directory.glob("*.sock" if clean else "kubelet.sock"):
             left.unlink()
         self._server = aio.server()
@@ -92,7 +95,7 @@ class KubeletSide(dp_rpc.RegistrationServicer):
                 registered.lists.append([device.ID for device in response.devices])
         registered.stream_ended = True
         if self.confuses_servers:
-            # Kubelets before 1.36 look up whom to disconnect by the resource's name only.
+            # Kubelets before 1.36 find the client to disconnect by the resource name alone.
             await self.drop_streams()
 
     async def drop_streams(self) -> None:
@@ -107,7 +110,10 @@ class KubeletSide(dp_rpc.RegistrationServicer):
 
 
 class PodResourcesSide(grpc.GenericRpcHandler):
-    """A PodResources server that answers with given bytes, and fails or hangs when told to."""
+    """A PodResources server that returns the bytes in ``replies``.
+
+    Methods in ``fail`` return that status code. If ``gate`` is set, each call waits for that event.
+    """
 
     def __init__(self, path: Path) -> None:
         self.path = path

@@ -14,7 +14,7 @@ RESOURCE = "example.com/widget"
 
 
 class Handler:
-    """Publishes a board, prefers the last ids, and allocates what it has ever published."""
+    """Publishes its devices through ``board``, prefers the last ids, and allocates any id ever published."""
 
     def __init__(self, *ids: str, resource: str = RESOURCE) -> None:
         self.resource = resource

@@ -21,7 +21,7 @@ def resources(
 def marshalled(
     name: str, limits: Mapping[str, str] | None = None, *, uid: str = "", padding: int = 0
 ) -> bytes:
-    """Return a pod of one container, with so many bytes besides that nobody reads."""
+    """Return a serialized pod with one container, padded with an annotation of ``padding`` bytes."""
     message = pb.Pod(
         metadata=pb.ObjectMeta(
             name=name, namespace="default", uid=uid or f"uid-{name}", annotations={"other": "x" * padding}

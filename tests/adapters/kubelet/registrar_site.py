@@ -1,4 +1,4 @@
-"""A registrar at work, for tests of its life with a kubelet."""
+"""Runs a ``Registrar``, for tests of its registrations with a kubelet."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ QUICK = RegistrationTimes(
 
 
 class Plugin:
-    """A registrar at work, and what it told."""
+    """A registrar with its socket watch. ``told`` and ``errors`` record the calls of its callbacks."""
 
     def __init__(self, directory, handler: Handler | None = None, **options) -> None:
         self.handler = handler or Handler("d0", "d1")
@@ -64,7 +64,10 @@ def own_sockets(directory) -> set[str]:
 
 
 async def settled(kubelet: KubeletSide, plugin: Plugin, *, registrations: int) -> None:
-    """Return once the kubelet has the list by that registration, and nothing of a former one is left."""
+    """Wait until the kubelet has accepted this many registrations, and has the last one's device list.
+
+    The sockets of earlier registrations must be gone too.
+    """
     await until(
         lambda: (
             plugin.registrar.registered

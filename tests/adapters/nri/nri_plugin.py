@@ -1,4 +1,4 @@
-"""A plugin for tests that notes what it is told, and answers what it was given."""
+"""An NRI plugin and an observer that record their calls. The plugin returns preset responses."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ IDENTITY = Identity("numaplace", "95")
 
 
 class NotingPlugin(Plugin):
-    """``created`` and ``updates`` are the answers; ``hangs`` and ``breaks`` are methods that do."""
+    """Records each call in ``calls``, and responds with ``created`` or ``updates``.
+
+    Calls named in ``hangs`` never return, and those in ``breaks`` raise an exception.
+    """
 
     def __init__(self) -> None:
         self.calls: list[tuple[str, str]] = []
@@ -85,7 +88,7 @@ class NotingObserver:
 async def connected(
     socket: Path, plugin: NotingPlugin, *, pauses: Backoff | None = None
 ) -> AsyncIterator[NotingObserver]:
-    """Keep the plugin connected; pauses are short."""
+    """Keep the plugin connected to the runtime, by default with short pauses between attempts."""
     observer = NotingObserver()
     pauses = pauses or Backoff(first_seconds=0.01, longest_seconds=0.05)
     task = asyncio.create_task(serve(socket, plugin, IDENTITY, observer=observer, pauses=pauses))

@@ -38,7 +38,7 @@ def scenario(*, policy: str = "single-numa-node", scope: Scope = Scope.CONTAINER
 def containers(
     *, sidecar: bool = False, **amounts: Mapping[ResourceName, int]
 ) -> tuple[tuple[str, Mapping[ResourceName, int], bool], ...]:
-    """Return (name, amounts, sidecar); CPUs are whole, memory is 1 GiB unless it is given."""
+    """Return each container's (name, amounts, sidecar). CPUs are whole; the default is 1 CPU and 1 GiB."""
     return tuple(
         (name, {MEMORY: GIB, CPU: 1, **given} | {CPU: 1000 * given.get(CPU, 1)}, sidecar)
         for name, given in amounts.items()

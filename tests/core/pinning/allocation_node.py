@@ -1,4 +1,4 @@
-"""A node that numaplace allocates, and pods for it."""
+"""A node on which numaplace allocates CPUs and memory, and pods for it."""
 
 from __future__ import annotations
 

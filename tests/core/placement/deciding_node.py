@@ -40,9 +40,10 @@ def _devices(layout, hives):
 
 
 class DecidingNode:
-    """Each two NUMA nodes are a socket. ``plugins`` has the chooser of each resource with a vendor's plugin.
+    """A node with two NUMA nodes per socket, which runs ``decide`` to its end.
 
-    ``calls`` are those to the plugins.
+    ``plugins`` maps each resource that has a vendor plugin to its chooser. ``calls`` records the calls to
+    those plugins.
     """
 
     def __init__(self, layout, *, used="", hives=(), plugins=None, strategy="most-allocated", **settings):

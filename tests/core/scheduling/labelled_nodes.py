@@ -18,7 +18,7 @@ def devices(each, nodes=((0,), (1,))):
 
 
 def view(gpus=(0, 0), cpus=None, *, hardware=None, granted=None):
-    """Return a node on which pod ``old`` holds so many GPUs and CPUs of each NUMA node."""
+    """Return a node on which the pod ``old`` holds these numbers of GPUs and CPUs on each NUMA node."""
     ids = tuple(f"{node}.{n}" for node in (0, 1) for n in range(gpus[node]))
     held = frozenset(16 * node + n for node in (0, 1) for n in range((cpus or (0, 0))[node]))
     use = PodUse("ns", "old", (ContainerUse("main", (DeviceBlock(GPU, ids),) if ids else (), held),))

@@ -1,4 +1,4 @@
-"""Lists one after the other, as the state takes them in."""
+"""Builds the ``ListChange`` values of consecutive PodResources List responses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reads the cases of this area into values."""
+"""Converts the cases in ``tests/cases/state`` into the model's values."""
 
 from pathlib import Path
 

@@ -27,7 +27,11 @@ def filled(machine, fills):
 
 
 def measured(machine, unit, withheld):
-    """Admit on a copy: whether it was, the affinity's width, whether all of the pod is on one NUMA node."""
+    """Admit the request on a copy of the machine.
+
+    Return whether it was admitted, the number of NUMA nodes in its affinity, and whether the whole pod is on
+    one NUMA node.
+    """
     copy = machine.copy()
     outcome = copy.create("new", unit, withheld=withheld)
     if not outcome.admitted:
@@ -48,7 +52,7 @@ def assert_not_worse(machine, requests, withheld):
 
 
 def case(seed, *, even):
-    """Return a machine that is partly full, requests that may arrive, and what is wanted."""
+    """Return a partly filled machine, the requests that may arrive, and the placement settings."""
     rng = Random(seed)
     nodes = rng.choice((2, 2, 3, 4))
     names = rng.sample((GPU, VF, NIC), rng.choice((1, 2, 2, 3)))

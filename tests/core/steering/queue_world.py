@@ -1,7 +1,8 @@
 """The queue of turns between a gate, an API server and the ported kubelet, in virtual time.
 
-Each number of a history picks one of the things that can happen next. Watch, Lists, device lists and calls
-are late by as much as the history says. The device lists are those of the daemon's own ``Publisher``.
+A *history* is a list of numbers, each of which picks one of the actions that are possible next. So the
+history decides how late watch events, Lists, device lists and calls arrive. The daemon's own ``Publisher``
+produces the device lists.
 """
 
 from __future__ import annotations
@@ -60,7 +61,10 @@ class Gpus:
 
 
 class World:
-    """With ``trouble``, pods also bypass the gate, the kubelet skips pods and restarts, and parts stall."""
+    """Simulates everything around the queue: the gate, the API server, the kubelet and the daemon's I/O.
+
+    With ``trouble``, pods also bypass the gate, the kubelet skips pods and restarts, and components stall.
+    """
 
     def __init__(self, advance, *, trouble):
         self.advance, self.trouble = advance, trouble
@@ -195,7 +199,7 @@ class World:
         self.allowed.append(pod)
         self.ahead[pod.uid] = pod
         if verdict.turn.prediction is None:
-            self._deliver()  # The shell waits for that.
+            self._deliver()  # The daemon waits for the delivery before it responds.
             unseen = (one for one in self.stored if one.uid not in self.watched)
             publishing = (one.pod for one in self.queue.unbound)
             self.unsteered |= {one.uid for one in (*self.allowed, *unseen, *publishing)}
@@ -269,7 +273,8 @@ class World:
         self.log.append(f"the kubelet gives {pod.name} the mask {mask}")
         if pod.uid not in self.excused:
             turn = self.verdicts[pod.uid].turn
-            # Documented: behind a surprise, a pod may meet another's topology if it could not wait that out.
+            # A documented risk: after an unexpected event, such as a skipped pod, a pod that could not wait
+            # may be admitted under the topology that was withheld for another pod.
             risked = self.skipped and (
                 turn.harmed_by_stale or pod.uid in self.unsteered or len(pod.containers) > 1
             )
@@ -306,7 +311,7 @@ class World:
         masks = {use.key: [snapshot.container_mask(one) for one in use.containers] for use in snapshot.pods}
         self.send(m.Listed(self.now, masks.keys(), holders(snapshot), masks))
 
-    # The shell.
+    # The daemon's I/O.
 
     def _sleep(self, seconds):
         end = self.now + seconds

@@ -64,7 +64,7 @@ class Node(Machine):
         return plan_turn(self.model, self.known(), new, settings=settings)
 
     def free(self, state=None):
-        """Return the free CPUs, GiB and GPUs of each NUMA node, in a state or in truth."""
+        """Return the free CPUs, GiB and GPUs of each NUMA node: in ``state``, or else in the managers."""
         cpu, memory = (state.cpu, state.memory) if state else (self.cpu.state, self.memory.state)
         gpus = Counter(self.tables[GPU][one].mask for one in self.devices.free(GPU))
         gpus = {group.mask: group.free for group in state.devices[GPU]} if state else gpus

@@ -1,6 +1,7 @@
-"""A kubelet of ported managers that is steered as the daemon does it: at every grant, and at rest.
+"""A kubelet of ported managers, steered as by the daemon: at each Allocate call, and between admissions.
 
-The daemon's I/O is left out: Lists are read in the middle of an admission, sets arrive at once.
+The daemon's I/O is left out. Lists are read in the middle of an admission, and a change of the withheld
+topology reaches the kubelet at once.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from steering_machine import Hardware, Machine
 
 
 def aligned(machine: Machine, name: str) -> bool:
-    """Return whether each container of a pod is on one NUMA node with all that it has."""
+    """Return whether each container of the pod has all its resources on one NUMA node."""
     node_of_cpu = machine.topology.node_of_cpu()
     uid = PodUid(name)
     for container in machine.kubelet.pods[uid].containers:
@@ -46,7 +47,7 @@ def aligned(machine: Machine, name: str) -> bool:
 
 
 class _Provider(DeviceProvider):
-    """Asks the plugin to allocate, as the kubelet does, resource after resource."""
+    """Allocates one resource after another, as the kubelet does, and reports each Allocate to ``granted``."""
 
     granted = staticmethod(lambda _resource, _ids: None)
 
@@ -73,7 +74,7 @@ class _Provider(DeviceProvider):
 
 
 class SteeredMachine(Machine):
-    """``requests`` are those that may arrive; ``decisions`` all that was decided, the latest last."""
+    """``requests`` are the requests that may arrive. ``decisions`` records all decisions, oldest first."""
 
     def __init__(
         self,
@@ -102,7 +103,7 @@ class SteeredMachine(Machine):
         self.at_rest()
 
     def at_rest(self) -> None:
-        """Decide with nothing under admission."""
+        """Decide which topology to withhold while no pod is being admitted."""
         state = self._known(self._seen())
         self._take(
             decision_at_rest(self.node, state, requests=self.requests, settings=self.settings),
@@ -110,7 +111,7 @@ class SteeredMachine(Machine):
         )
 
     def admit(self, name: str, request: Request):
-        """Admit a pod under what is withheld now; return the kubelet's outcome."""
+        """Admit a pod with the currently published topology, and return the kubelet's outcome."""
         pod = replace(request.pod(), uid=PodUid(name), name=name, namespace="default")
         self._under_admission = pod
         outcome = self.kubelet.admit(pod)

@@ -1,4 +1,4 @@
-"""Read the engine's cases and turn their short forms into engine values."""
+"""Reads the Topology Manager's cases, and converts their short forms into hints, options and topologies."""
 
 from __future__ import annotations
 

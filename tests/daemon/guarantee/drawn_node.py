@@ -107,7 +107,7 @@ class DrawnNode(VendorServer):
         )
 
     async def _rest(self) -> None:
-        """Let the daemon see the node unchanged for some seconds."""
+        """Wait until no topology is withheld, and let the daemon see an unchanged node for 2 s."""
         served = self.relay.served
         await served.poller.live(timeout_seconds=LIMIT_SECONDS)
         await until(self._has_true_topology, "the turn's end")
@@ -156,7 +156,7 @@ class DrawnNode(VendorServer):
             await self._rest()
 
     def twin(self, pod: Pod):
-        """Return endless outcomes of the pod on the present node without numaplace."""
+        """Return an endless iterator of the pod's outcomes on the node as it is now, without numaplace."""
         choosers = {pool.name: _chooser(one, pool) for one, pool in self._plugins if pool.has_preference}
         return twin_of(self.kubelet, _spec(pod, marker=False), choosers)
 
@@ -188,7 +188,7 @@ class DrawnNode(VendorServer):
 
     def _manifest(self, pod: Pod) -> dict:
         document = manifest(_spec(pod, marker=self.case.marker))
-        document["metadata"]["uid"] = f"uid-{self._admissions + 1}"  # The emulator's next.
+        document["metadata"]["uid"] = f"uid-{self._admissions + 1}"  # The UID that the emulator assigns next.
         containers = (*document["spec"]["initContainers"], *document["spec"]["containers"])
         for one, container in zip(pod.containers, containers, strict=True):
             container["resources"]["requests"] = container["resources"]["limits"]

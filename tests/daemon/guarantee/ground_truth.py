@@ -32,7 +32,11 @@ Choose = Callable[[Mapping[str, Hardware], Sequence[str], Sequence[str], int], S
 
 @dataclass(frozen=True)
 class Pool:
-    """A resource. ``way`` is ``own``, ``attached``, ``redirected``, or ``direct`` without numaplace."""
+    """A resource and its devices.
+
+    ``way`` says how the devices reach the kubelet: from numaplace's ``own`` source, through the relay from an
+    ``attached`` or ``redirected`` plugin, or ``direct`` from a plugin without numaplace.
+    """
 
     name: str
     way: str
@@ -46,7 +50,7 @@ class Pool:
     is_booked: bool = False
     """A scheduler chooses the card, whichever id the kubelet allocates."""
     has_tickets: bool = False
-    """Its ids are not those of ``devices``: each gives a container all of them."""
+    """The resource's ids are *tickets*: they name no device, and each grants access to all of ``devices``."""
     switch_ports: tuple[Hardware, ...] = ()
     """A ticket also gives these ports, which manage NVSwitches and reach no network."""
 

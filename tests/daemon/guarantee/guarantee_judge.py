@@ -12,8 +12,11 @@ from itertools import combinations, islice
 from ground_truth import CPUS_PER_NODE, RESERVED_CPU, Hardware, Holding, Outcome, Pod, Pool
 
 TWIN_RUNS, TOLERATED_RUNS = 40, 10
-"""The kubelet alone chooses at random, and can be lucky. So a pod counts as worse off if the twin does better
-in three runs of four."""
+"""The number of runs of the twin (the kubelet without numaplace), and how many may be no better.
+
+The kubelet alone chooses at random, and can be lucky. So a pod counts as worse off only if the twin does
+better in three runs of four.
+"""
 
 GPU_COSTS = ("rejections", "NUMA nodes of GPUs", "GPUs without an NVLink", "other users of its cards")
 
@@ -199,7 +202,7 @@ class Judge:
                 yield f"variables lack the nearest NIC of a network: {entry}"
 
     def text(self, outcome: Outcome) -> str:
-        """Return such as ``main: G2@1 N2@1, CPUs [8, 9], memory [1]``, with NUMA nodes after the @."""
+        """Return a text such as ``main: G2@1 N2@1, CPUs [8, 9], memory [1]``. NUMA nodes follow the @."""
 
         def container(name, holding):
             cards = sorted(
@@ -225,7 +228,7 @@ class Judge:
         return self._devices(holding).get(self._gpus.name, [])
 
     def _leading(self, holding: Holding) -> Holding:
-        """Return a container with GPUs without its NICs."""
+        """Return the holding without its NICs if it has GPUs, and otherwise unchanged."""
         gpus = holding.devices.get(self._gpus.name)
         return Holding({self._gpus.name: gpus}, holding.cpus, holding.memory) if gpus else holding
 

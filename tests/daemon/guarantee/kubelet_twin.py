@@ -15,7 +15,7 @@ from numaplace.util.errors import AllocationError
 
 
 def twin_of(kubelet: KubeletEmulator, pod: PodSpec, choosers) -> Iterator[Outcome]:
-    """Copy the kubelet's state now, between two turns. Each outcome has another of its random orders."""
+    """Copy the kubelet's state now, between two turns. Each outcome admits the pod with another seed."""
     state = pickle.dumps((kubelet._node, kubelet._order))  # Ten times as fast as ``deepcopy``.
 
     def run(seed):

@@ -1,4 +1,7 @@
-"""A stand-in for each row of the table of vendors, and for each form of its devices."""
+"""A stand-in for each row of the table of vendors, and for each form of its devices.
+
+A *stand-in* describes a vendor's device plugin: its resource names, socket, device ids and preference.
+"""
 
 from __future__ import annotations
 
@@ -55,10 +58,13 @@ def one_numa_node(devices, optional, required, size):
 
 @dataclass(frozen=True)
 class StandIn:
-    """``row`` is its title in the table. The first of its ``names`` is ordinary; any other is misleading.
+    """One vendor plugin. ``row`` is its title in the table of vendors.
 
-    ``ids`` may use a GPU's ``uuid``, ``address`` and ``number``, and the number of its ``part``. ``driver``
-    writes the GPU into sysfs. ``lookup`` names further files by which an id leads to its GPU.
+    The first of ``names`` is its usual resource name. Any other name suggests the wrong kind of device.
+
+    ``ids`` is the format of its device ids, which may use a GPU's ``uuid``, ``address`` and ``number``, and
+    the number of its ``part``. ``driver`` is the vendor whose kernel driver shows the GPU in sysfs.
+    ``lookup`` names the further sysfs files that map an id to its GPU.
     """
 
     row: str

@@ -69,13 +69,16 @@ RECOMMENDED = {
     "laterPods": {},
 }
 POD_MEMORY_BYTES = 1 << 30
-# The daemon accepts 127.0.0.1 without asking whose address it is.
+# The daemon accepts 127.0.0.1 without checking which pod has that address.
 GATE_ADDRESS = "127.0.0.2"
 SEVERITY = {"warning": 1, "problem": 2}
 
 
 def assert_remedied(finding, words, *, before, after):
-    """The finding's advice has the words, and the warnings ``after`` have neither it nor a new one as bad."""
+    """Assert that the finding's advice contains ``words``, and that following it helped.
+
+    ``after`` must have neither the finding nor a new one of at least its severity.
+    """
     assert finding in before, before
     assert words in before[finding]["advice"], before[finding]
     assert finding not in after, words

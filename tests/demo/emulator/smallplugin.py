@@ -1,4 +1,4 @@
-"""A small device plugin for tests of the emulator: answers as it is told, and records what it was asked."""
+"""A small device plugin for tests of the emulator. Tests set its responses, and it records the requests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Prefer = Callable[[pb.ContainerPreferredAllocationRequest], Sequence[str] | None
 
 
 def device(name: str, nodes: Sequence[int] | None = None, health: str = "Healthy") -> pb.Device:
-    """``nodes`` None: no topology; empty: topology without nodes."""
+    """Return a device. It has no topology if ``nodes`` is None, and an empty one if ``nodes`` is empty."""
     if nodes is None:
         return pb.Device(ID=name, health=health)
     topology = pb.TopologyInfo(nodes=[pb.NUMANode(ID=node) for node in nodes])

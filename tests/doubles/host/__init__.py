@@ -71,7 +71,7 @@ class FakeHost:
         self.tree.file("sys/devices/system/node/online", ",".join(map(str, nodes)))
 
     def put_below(self, address: str, *bridges: str) -> None:
-        """Say below which host bridge and bridges a function will be added; a PF's VFs are beside it."""
+        """Set the host bridge and bridges above a function that is added later. A PF's VFs share them."""
         self.tree.put_below(address, bridges)
 
     def put_below_root_port(self, address: str) -> None:
@@ -204,7 +204,7 @@ class FakeHost:
         self.tree.file(f"{self.tree.pci(address)}/net/{name}/type", str(link_type))
 
     def default_route(self, device: str, *, over: Sequence[str] = ()) -> None:
-        """Let the host's default route go through a network device, which may lie over others: a bond."""
+        """Add a default route through ``device``. ``over`` names its lower devices, as for a bond."""
         header = "Iface Destination Gateway Flags RefCnt Use Metric Mask MTU Window IRTT"
         route = f"{device} 00000000 010200C0 0003 0 0 100 00000000 0 0 0"
         self.tree.file("proc/1/net/route", f"{header}\n{route}")

@@ -18,7 +18,7 @@ class FakeTree:
         return self.root / name
 
     def put_below(self, address: str, bridges: tuple[str, ...]) -> None:
-        """Say where a PCI function is to be: host bridge and bridges. Otherwise its bus has a host bridge."""
+        """Set the host bridge and bridges above a function. By default it is directly below a host bridge."""
         self._bridges[address] = bridges
 
     def pci(self, address: str) -> str:
@@ -28,7 +28,7 @@ class FakeTree:
     def bridges(self, address: str) -> tuple[str, ...]:
         link = self.path(f"sys/bus/pci/devices/{address}")
         if address not in self._bridges and link.is_symlink():
-            # The tree is a copy, or another process has made it.
+            # The tree is a copy, or another process has written it, so only the link shows the bridges.
             parts = link.readlink().parts
             return parts[parts.index("devices") + 1 : -1]
         return self._bridges.get(address, (f"pci{address.rsplit(':', 1)[0]}",))
@@ -50,7 +50,7 @@ class FakeTree:
         os.symlink(os.path.relpath(os.path.join(self.root, target), os.path.dirname(path)), path)
 
     def _with_parent(self, name: str) -> str:
-        """Return the path as text, which is quicker: a host has hundreds of files."""
+        """Create the parent directory and return the path. Strings are faster than ``Path`` objects here."""
         path = os.path.join(self.root, name)
         if not os.path.isdir(parent := os.path.dirname(path)):
             os.makedirs(parent, exist_ok=True)

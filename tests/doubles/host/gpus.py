@@ -13,7 +13,7 @@ FIRST_RENDER_MINOR = 128
 
 @dataclass(frozen=True, slots=True)
 class FakeGpu:
-    """One GPU to add. KFD writes a partition's number into its location, at bit 28, formerly at bit 0.
+    """A GPU to add. KFD puts a partition's number at bit 28 of its location id, formerly at bit 0.
 
     ``partition_mark`` is what the driver writes between a partition's name and number: a dot, formerly "_".
     """

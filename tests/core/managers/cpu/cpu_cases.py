@@ -47,7 +47,7 @@ def cpus(text: str) -> frozenset[int]:
 
 
 def topology_of(record: Case) -> CpuTopology:
-    """Read a machine: parallel sequences by ascending CPU id, and the numbers that go with it."""
+    """Read a CPU topology. Its columns are parallel sequences by ascending CPU id; ``counts`` has totals."""
     columns = [sequence(record[key]) for key in ("numa", "socket", "core", "uncore")]
     rows = zip(sequence(record["cpus"]), *columns, strict=True)
     return CpuTopology.of(
@@ -62,7 +62,10 @@ TOPOLOGIES = {
 
 
 def regular(*, nodes: int, sockets: int, cores: int, threads: int) -> CpuTopology:
-    """Return a machine of ``nodes`` equal NUMA nodes, each with one cache; a CPU's siblings are far away."""
+    """Return a machine of equal NUMA nodes, each with one uncore cache.
+
+    The ids of a core's threads differ by the total number of cores.
+    """
     total = nodes * cores
     return CpuTopology.of(
         {
@@ -77,7 +80,7 @@ def regular(*, nodes: int, sockets: int, cores: int, threads: int) -> CpuTopolog
 
 
 def options_of(case: Case) -> CpuPolicyOptions:
-    """Read ``options``, a list of those that are on; alpha ones are allowed."""
+    """Read ``options``, the list of enabled policy options. Alpha options are allowed."""
     return parse_cpu_options(dict.fromkeys(case.get("options", ()), "true"), alpha=True)
 
 
@@ -108,7 +111,7 @@ def container(
     memory_bytes: int = 1 << 30,
     kind: ContainerKind = ContainerKind.APP,
 ) -> Container:
-    """Return a container that asks for CPUs and memory; zero is not asked for."""
+    """Return a container that requests CPUs and memory. Amounts of zero are omitted."""
     limit = request_millicores if limit_millicores is None else limit_millicores
     requests = {CPU: request_millicores, MEMORY: memory_bytes}
     limits = {CPU: limit, MEMORY: memory_bytes}
@@ -121,7 +124,7 @@ def container(
 
 
 def pod(uid: str, *containers: Container, pod_level: bool = False) -> Pod:
-    """Return a pod of the containers; those that are no app containers are its init containers."""
+    """Return a pod. All containers that are not app containers become its init containers."""
     return Pod(
         PodUid(uid),
         "default",

@@ -1,8 +1,8 @@
 """Reads the memory manager's case files into the values that the policies take.
 
-A pod is ``{uid, init, containers, pod_level}``, a container ``{name, requests, limits, sidecar}``, where
-missing limits equal the requests. A block is ``[type, bytes, [nodes]]``. A mask is written as its number;
-with ``p`` behind it, it is preferred; ``any`` stands for no affinity.
+A pod is ``{uid, init, containers, pod_level}``, and a container is ``{name, requests, limits, sidecar}``,
+where missing limits equal the requests. A block is ``[type, bytes, [nodes]]``. A hint is written as the
+number of its mask, followed by ``p`` if it is preferred; ``any`` stands for no affinity.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def one_container_pod(uid: str, **amounts: int | str) -> Pod:
 
 
 def to_machine(row: Mapping[str, Any]) -> MachineMemory:
-    """A machine with its use: tables are total, system reserved, allocatable, reserved, free."""
+    """Read a machine's memory state. A table lists total, system reserved, allocatable, reserved and free."""
     return MachineMemory(
         {
             int(id_): NodeMemory(
@@ -101,7 +101,7 @@ def to_assigned(row: Mapping[str, Any]) -> Assigned:
 
 
 def in_type_order(assigned: Assigned) -> dict[tuple[PodUid, str], list[MemoryBlock]]:
-    """The kubelet's blocks come in random order."""
+    """Sort each container's blocks by type, because the kubelet's order is random."""
     return {key: sorted(blocks, key=lambda block: block.type) for key, blocks in assigned.items()}
 
 
