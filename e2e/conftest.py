@@ -28,7 +28,7 @@ _REPORT = pytest.StashKey[Report]()
 def pytest_configure(config: pytest.Config) -> None:
     config.stash[_LOGS] = LogKeeper(HERE / os.environ.get("NUMAPLACE_E2E_LOGS", "logs"))
     config.stash[_REPORT] = Report()
-    # A polite end from outside tears the fixtures down, as Ctrl-C does.
+    # Let SIGTERM tear down the fixtures, as Ctrl-C does.
     signal.signal(signal.SIGTERM, _interrupt)
 
 

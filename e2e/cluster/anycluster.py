@@ -1,4 +1,4 @@
-"""What the tests know of a cluster, however it is made: an API server, and nodes with kubelets."""
+"""The tests' view of a cluster, local or made by kind: an API server, and nodes with kubelets."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from harness.hardware import Hardware
 IMAGE_REPOSITORY = "localhost/numaplace"
 IMAGE_TAG = "e2e"
 KUBELET_CONFIGURATION = "/var/lib/kubelet/config.yaml"
-"""Where kubeadm has it, and so have we."""
+"""kubeadm's location for the file, which the local cluster uses too."""
 
 IMAGE = f"{IMAGE_REPOSITORY}:{IMAGE_TAG}"
 
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A node with simulated cards. Paths are those of the machine that the tests run on.
+    """A node with simulated cards. Its paths are valid on the machine that runs the tests.
 
-    ``device_plugins`` is the kubelet's folder of sockets, ``manifests`` the one of its static pods. ``fetch``
-    gets a URL as from the node, also that of a pod. ``kubelet_with`` has the kubelet run with other settings
-    (of its configuration file) while a block runs; daemons then have to be made anew. ``kill`` ends a
-    container at once, by its id at the container runtime.
+    ``device_plugins`` is the kubelet's directory of sockets, and ``manifests`` its directory of static pods.
+    ``fetch`` gets a URL as the node would, so it also reaches pods. ``kill`` kills a container by its id in
+    the container runtime. ``kubelet_with`` runs the kubelet with other settings in its configuration file
+    during a block; daemon pods must then be recreated.
     """
 
     name: str
@@ -40,7 +40,7 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """A running cluster. ``kubeconfig`` is an administrator's; ``values`` are what the chart needs here."""
+    """A running cluster. ``kubeconfig`` is an administrator's; ``values`` are chart values that it needs."""
 
     api: Api
     kubeconfig: Path

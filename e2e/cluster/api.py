@@ -1,4 +1,4 @@
-"""The Kubernetes API over plain HTTPS: what tests need of it, and nothing that the product uses."""
+"""A minimal Kubernetes API client for the tests. It shares no code with the product's client."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Json = dict[str, Any]
 
 
 class ApiError(Exception):
-    """The API server refused; ``code`` is the HTTP status."""
+    """The API server returned an error. ``code`` is the HTTP status."""
 
     def __init__(self, code: int, message: str) -> None:
         super().__init__(f"{code}: {message}")
@@ -24,14 +24,14 @@ class ApiError(Exception):
 
 
 class Api:
-    """One API server, as one user: the current context of a kubeconfig file, which may be written later."""
+    """A client for the current context of a kubeconfig file, which is read at the first request."""
 
     def __init__(self, kubeconfig: Path) -> None:
         self._kubeconfig = kubeconfig
 
     @functools.cached_property
     def _credentials(self) -> Credentials:
-        # The server writes the certificate of its authority at its start.
+        # Read lazily, because the server writes its CA certificate only when it starts.
         return read_credentials(self._kubeconfig)
 
     def text(self, path: str) -> str:
@@ -53,7 +53,7 @@ class Api:
         return self._json("PATCH", path, body, "application/merge-patch+json")
 
     def delete(self, path: str, *, grace_seconds: int | None = None) -> None:
-        """Ask for its end; it is no error if it is not there."""
+        """Request the object's deletion. A missing object is no error."""
         query = "" if grace_seconds is None else f"?gracePeriodSeconds={grace_seconds}"
         try:
             self._json("DELETE", path + query)

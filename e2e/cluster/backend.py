@@ -1,4 +1,4 @@
-"""Nodes of the real cluster: a ``Backend`` (harness.backend) for pods, and Deployments besides."""
+"""Runs pods and Deployments on nodes of the real cluster. For pods, it implements ``harness.backend``."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ from harness.waiters import until
 _PODS = "/api/v1/namespaces/default/pods"
 _DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 
-# What the container itself sees goes to its log.
+# Each container writes its cpuset, environment and devices to its log.
 _TELL = 'grep _allowed_list: /proc/self/status; env; find /dev -type c; echo "end of report"'
 _END = "end of report"
 
 
 @dataclass(frozen=True, slots=True)
 class Inside:
-    """What a container sees of itself: environment variables, character devices.
+    """A container's own view of its environment variables, character devices and cpuset.
 
-    Its CPUs and the NUMA nodes of its memory are lists, as the kernel writes them.
+    ``cpus`` and ``memory_nodes`` are in the kernel's list format, such as ``0-3``.
     """
 
     envs: Mapping[str, str]
@@ -37,14 +37,14 @@ class Inside:
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """Why the kubelet refused a pod."""
+    """Why the kubelet rejected a pod."""
 
     reason: str
     message: str
 
 
 class ClusterNodes:
-    """Pods of the namespace ``default`` on these nodes; of several, the scheduler chooses one."""
+    """Manages pods of the namespace ``default`` on these nodes. Among several, the scheduler chooses."""
 
     def __init__(self, api: Api, nodes: Sequence[Node]) -> None:
         self.api = api
@@ -56,7 +56,7 @@ class ClusterNodes:
         self.api.create(_PODS, manifest)
 
     def create_static(self, pod: Pod) -> None:
-        """Give the pod to the kubelet itself, without the API server. Its name gets the node's appended."""
+        """Create a static pod, without the API server. The kubelet appends the node's name to its name."""
         (node,) = self._nodes
         manifest = self._manifest(pod)
         unfinished = node.manifests / f".{pod.name}"
@@ -108,7 +108,7 @@ class ClusterNodes:
         return podresources.allocatable_devices(node.pod_resources)
 
     def given(self, pod: str, container: str) -> Inside:
-        """What the container says that it sees."""
+        """Return the container's own view, from the report in its log."""
         log = until(lambda: self._report(pod, container), f"the report of {pod}")
         lines = log.splitlines()
         envs = dict(line.split("=", 1) for line in lines if re.match(r"\w[\w.\-]*=", line))
@@ -151,7 +151,7 @@ class ClusterNodes:
         self.api.patch(f"{_DEPLOYMENTS}/{name}", {"spec": {"replicas": replicas}})
 
     def wait_scaled(self, name: str, replicas: int) -> None:
-        """Wait until the Deployment has exactly these pods, all running, and none is about to end."""
+        """Wait until the Deployment has exactly ``replicas`` pods, all running and none terminating."""
 
         def scaled() -> bool:
             pods, running = self.pods_of(name), self.running_pods_of(name)
@@ -165,7 +165,7 @@ class ClusterNodes:
         )
 
     def held_by(self, name: str) -> dict[str, dict[str, Held]]:
-        """What the kubelet says that the Deployment's pods hold."""
+        """Return the resources of the Deployment's pods, as PodResources reports them."""
         return {pod: held for pod, held in self.held().items() if pod.startswith(f"{name}-")}
 
     def pods_of(self, name: str) -> list[str]:
@@ -173,7 +173,7 @@ class ClusterNodes:
         return [_name(pod) for pod in self._pods_of(name) if pod["status"].get("phase") != "Failed"]
 
     def refused_pods_of(self, name: str) -> dict[str, str]:
-        """Name -> reason of the Deployment's pods that the kubelet refused."""
+        """Return the reason for each pod of the Deployment that the kubelet rejected, by name."""
         failed = (pod for pod in self._pods_of(name) if pod["status"].get("phase") == "Failed")
         return {_name(pod): str(pod["status"].get("reason")) for pod in failed}
 

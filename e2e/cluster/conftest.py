@@ -12,7 +12,7 @@ from typing import Any, NoReturn
 
 import pytest
 
-# With e2e/run.sh, which has one node without a cluster, there is nothing here to run.
+# e2e/run.sh has one node and no cluster, so it collects none of these tests.
 collect_ignore_glob = [] if "NUMAPLACE_CLUSTER_SCRATCH" in os.environ else ["test_*.py"]
 if "NUMAPLACE_CLUSTER_CRI" in os.environ:
     sys.path.insert(0, os.environ["NUMAPLACE_CLUSTER_CRI"])
@@ -27,7 +27,7 @@ def _path(name: str) -> Path:
 def pytest_configure(config: pytest.Config) -> None:
     if "NUMAPLACE_CLUSTER_SCRATCH" not in os.environ:
         return
-    # A polite end from outside tears the fixtures down, as Ctrl-C does.
+    # Let SIGTERM tear down the fixtures, as Ctrl-C does.
     signal.signal(signal.SIGTERM, _interrupt)
 
 
@@ -45,7 +45,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]):
 
 
 def _keep_logs(test: str) -> list[tuple[Path, str]]:
-    """Copy what all components have written, also when they have ended."""
+    """Copy the logs of all components, including those that have exited."""
     keeper = LogKeeper(_path("LOGS"))
     with contextlib.ExitStack() as stack:
         scratch = _path("SCRATCH")

@@ -16,7 +16,8 @@ from harness.process import Process
 from harness.waiters import until
 
 ADDRESS = "10.88.0.1"
-# The service "kubernetes", which pods use. Without a kube-proxy it is an address of the machine (machine.sh).
+# The address of the Service "kubernetes", which pods use. There is no kube-proxy, so machine.sh adds it to
+# the machine's own addresses.
 SERVICE_ADDRESS = "10.96.0.1"
 SERVER = f"https://{SERVICE_ADDRESS}:443"
 _ETCD = "http://127.0.0.1:2379"
@@ -33,7 +34,7 @@ _USERS = {
 
 
 def _users(nodes: Sequence[str]) -> dict[str, tuple[str, str]]:
-    """Return token -> user and groups. Each component has the rights that Kubernetes itself gives it."""
+    """Return token -> user and groups. Each component has Kubernetes' default permissions for it."""
     return _USERS | {f"kubelet-{node}": (f"system:node:{node}", "system:nodes") for node in nodes}
 
 
@@ -42,7 +43,7 @@ class ControlPlane:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        # The API server makes its own certificate, and puts into the file also what has signed it.
+        # The API server generates its own certificate, and appends the signing CA to the same file.
         self.authority = folder / "pki/apiserver.crt"
         self.api = Api(self.kubeconfig("admin"))
         self._commands: dict[str, list[str]] = {}
@@ -77,7 +78,7 @@ class ControlPlane:
         return self._running[_API_SERVER]
 
     def start_api_server(self) -> None:
-        """Start it again after its end, and wait until it is ready."""
+        """Restart the API server after it has exited, and wait until it is ready."""
         self._start(_API_SERVER)
         self.wait_ready()
 
@@ -118,8 +119,8 @@ def control_plane(
 ) -> Iterator[ControlPlane]:
     """Run a control plane for nodes of these names until the block ends.
 
-    ``controller_flags`` and ``server_flags`` are further flags of the controller manager and the API server,
-    with underscores.
+    ``controller_flags`` and ``server_flags`` are further flags of the controller manager and the API server.
+    Their names are written with underscores.
     """
     folder.mkdir(parents=True)
     plane = ControlPlane(folder)
@@ -167,7 +168,7 @@ def _start_servers(plane: ControlPlane, binaries: Path, etcd: Path, flags: Mappi
         service_account_key_file=folder / "accounts.key",
         service_account_signing_key_file=folder / "accounts.key",
         kubelet_preferred_address_types="InternalIP",
-        # As kubeadm and all distributions have it: vendors' DaemonSets need it.
+        # Vendors' DaemonSets need this, and kubeadm and all distributions set it.
         allow_privileged="true",
         v=1,
         **flags,

@@ -16,7 +16,7 @@ from harness.waiters import until
 _STORAGE = Path("/var/lib/containers/storage")
 _STATE = Path("/run/containers/storage")
 _DRIVERS = {"overlayfs": "overlay", "native": "vfs"}
-"""containerd's snapshotters, and what does the same here."""
+"""CRI-O's storage driver for each of containerd's snapshotters."""
 
 _CONFIGURATION = """
 [crio]
@@ -71,7 +71,7 @@ class Crio:
         self._process: Process | None = None
 
     def start(self) -> None:
-        """Start it, or start it again after ``end``: containers go on meanwhile."""
+        """Start CRI-O, or restart it after ``end``. Containers keep running in between."""
         folder = self._space.folder / "crio"
         socket = self._space.socket(self.socket)
         socket.unlink(missing_ok=True)
@@ -90,7 +90,7 @@ class Crio:
         return self._process
 
     def end(self) -> None:
-        """End the process at once."""
+        """Kill the process."""
         if self._process is not None:
             self._process.kill()
 

@@ -1,4 +1,4 @@
-"""Many nodes in the cluster of the gate's tests: real daemons on emulated kubelets, which follow the pods."""
+"""Many nodes for the cluster of the gate's tests: real daemons on emulated kubelets that admit its pods."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from numaplace.demo.emulator import ContainerSpec, EmulatedNode, KubeletEmulator
 T = TypeVar("T")
 
 CPUS_EACH = 33
-"""Of each of the two NUMA nodes; the first is reserved."""
+"""The CPUs of each of the two NUMA nodes, of which the first is reserved."""
 EACH = {"cpu": CPUS_EACH - 1, NVIDIA: 4, VF: 8}
 SHARED = "nvidia.com/gpu.shared"
 ZONE, ZONES = "topology.kubernetes.io/zone", 3
@@ -74,9 +74,10 @@ class Placed:
 
 
 class EmulatedNodes:
-    """Nodes with 2 NUMA nodes of ``EACH``, and one device ``resource``.
+    """Nodes with two NUMA nodes that each have the amounts in ``EACH``, and one device ``resource``.
 
-    The sets and ``placed`` have the names of the pods so far; ``running`` are the admitted ones that exist.
+    ``bound``, ``placed``, ``denied``, ``unschedulable`` and ``rejected`` record all pods so far, by name.
+    ``running`` has the admitted pods that still exist.
     """
 
     def __init__(self, cluster: GatedCluster, loop: asyncio.AbstractEventLoop, resource: str) -> None:
@@ -187,7 +188,7 @@ class EmulatedNodes:
         self._cluster.wait_for_gate()
 
     def wait_for_labels(self) -> None:
-        """Wait until each Node's labels say what its kubelet has free."""
+        """Wait until each Node's labels match the free resources of its kubelet."""
 
         def wrong() -> list[str]:
             shown = {node["metadata"]["name"]: fit_labels(node) for node in self.nodes()}
@@ -200,7 +201,7 @@ class EmulatedNodes:
         until(lambda: not wrong(), "true labels", every_seconds=0.25, detail=wrong)
 
     def _true_labels(self, node: str) -> dict[str, str]:
-        """Return some labels. The others are written in the same request."""
+        """Return the expected values of some labels. The daemon writes the others in the same request."""
         pods, held = self._running_on(node).values(), self._held_on(node)
         resource, each = SHARED if self.kinds[node] is Kind.SHARES else self.resource, EACH[self.resource]
         key = resource.replace("/", ".numaplace.io/")
@@ -243,7 +244,7 @@ class EmulatedNodes:
         return int(sum(n for one in self.daemons.values() for _, n in samples_of(one.metrics(), name)))
 
     def delete(self, pods: list[str]) -> None:
-        """Delete pods, after their kubelets have ended them."""
+        """Remove the pods from their kubelets, and then delete them at the API server."""
         for pod in pods:
             self.call(self._end(pod))
             self._api.delete(f"{PODS}/{pod}", grace_seconds=0)

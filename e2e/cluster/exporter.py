@@ -1,4 +1,4 @@
-"""An exporter of the usual kind: NodeResourceTopology objects from PodResources, written now and then."""
+"""A typical exporter, which periodically writes NodeResourceTopology objects from PodResources."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _PLENTY = {"cpu": "64", "memory": str(64 << 30)}
 
 
 def topology_object(node: Node, *, policy: str) -> Json:
-    """Return the object by the kubelet's own answers, and the NUMA nodes that the cards truly have."""
+    """Build the object from the kubelet's PodResources, and the real NUMA nodes of the cards."""
     held = {
         device
         for containers in podresources.list_pods(node.pod_resources).values()
@@ -62,7 +62,7 @@ def topology_object(node: Node, *, policy: str) -> Json:
 
 @contextlib.contextmanager
 def exporting(api: Api, nodes: Sequence[Node], *, policy: str, every_seconds: float) -> Iterator[None]:
-    """Write the objects of these nodes now, and then again and again until the block ends."""
+    """Write the objects of these nodes now, and then periodically until the block ends."""
     ended = threading.Event()
 
     def write() -> None:

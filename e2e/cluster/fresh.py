@@ -1,7 +1,7 @@
 """A cluster as a new user has it: two nodes of 2 NUMA nodes and 16 CPUs (large_node.py), without numaplace.
 
-The images that the documents name are on its nodes. Scripted plugins (tests/personas) stand in for those of
-the operators, in DaemonSets with the operators' namespaces, labels and hostPaths.
+The images that the documents name are already on its nodes. Fake plugins (tests/personas) replace the
+operators' device plugins. They run in DaemonSets with the operators' namespaces, labels and hostPaths.
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ def cluster_on(plane):
 
 
 def add_endpoints(api):
-    """Lead the Service to the process. API server 1.30 reads Endpoints, and 1.34 EndpointSlices."""
+    """Point the Service at the process. API server 1.30 reads Endpoints, and 1.34 EndpointSlices."""
     metadata = {"name": "numaplace-gate", "labels": {"kubernetes.io/service-name": "numaplace-gate"}}
     ports = [{"name": "webhook", "port": 10250}]
     subsets = [{"addresses": [{"ip": REPLICAS[0]}], "ports": ports}]

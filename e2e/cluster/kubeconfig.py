@@ -1,4 +1,4 @@
-"""What a kubeconfig file says: whom to ask, whom to trust, who we are (a token, or a certificate)."""
+"""Reads a kubeconfig file: the server, its CA, and the user's token or client certificate."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ class Credentials:
 
 
 def read_credentials(path: Path) -> Credentials:
-    """Read the current context; files and base64 texts both serve as certificates."""
+    """Read the current context. A certificate may be a file, or base64 data in the kubeconfig."""
     document = yaml.safe_load(path.read_text())
     context = _named(document["contexts"], document["current-context"])["context"]
     cluster = _named(document["clusters"], context["cluster"])["cluster"]
     user = _named(document["users"], context["user"])["user"]
     trusted = ssl.create_default_context(cadata=_text(cluster, "certificate-authority"))
     if "client-certificate" in user or "client-certificate-data" in user:
-        # Python reads its own certificate from files only.
+        # Python's ssl module loads a client certificate only from a file.
         with tempfile.NamedTemporaryFile("w") as both:
             both.write(_text(user, "client-certificate") + _text(user, "client-key"))
             both.flush()

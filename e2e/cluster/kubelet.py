@@ -61,9 +61,9 @@ def _configuration(runtime_socket: Path, folder: Path, *, manifests: Path) -> di
 
 
 class Kubelet:
-    """The kubelet of a node. It takes static pods from ``manifests`` in the node's scratch folder.
+    """A node's kubelet. It reads static pods from ``manifests`` in the node's scratch directory.
 
-    Without a ``plane`` it has no others. ``settings`` that begin with ``--`` are flags.
+    Without a control ``plane``, it runs only static pods. ``settings`` that begin with ``--`` are flags.
     """
 
     def __init__(
@@ -86,7 +86,7 @@ class Kubelet:
 
     @property
     def paths(self) -> dict[str, str]:
-        """The settings ``kubelet`` of a numaplace that runs outside the node."""
+        """The ``kubelet`` section of the configuration for a daemon that runs outside the node."""
         inside = {
             "configFile": Path(KUBELET_CONFIGURATION),
             "devicePluginDirectory": DEVICE_PLUGINS,
@@ -96,12 +96,12 @@ class Kubelet:
         return {key: str(self._space.outside(path)) for key, path in inside.items()}
 
     def pods(self) -> dict[str, dict[str, object]]:
-        """Return pod name -> status, as the kubelet's own /pods page says."""
+        """Return pod name -> status, from the kubelet's /pods endpoint."""
         found = json.loads(kubelet_page(f"{self._space.spec.address}:{_PORT}", "pods")).get("items") or []
         return {one["metadata"]["name"]: one.get("status", {}) for one in found}
 
     def start(self) -> None:
-        """Start it and wait until it answers, and its node is Ready."""
+        """Start the kubelet, and wait until it serves PodResources and its node is Ready."""
         name = self._space.spec.name
         file = {key: value for key, value in self._settings.items() if not key.startswith("--")}
         self._space.outside(Path(KUBELET_CONFIGURATION)).write_text(yaml.safe_dump(file))
@@ -155,7 +155,7 @@ class Kubelet:
 
     @contextlib.contextmanager
     def running_with(self, settings: Mapping[str, object]) -> Iterator[None]:
-        """Restart it with other settings, and with its own when the block ends."""
+        """Restart the kubelet with these settings, and with its previous ones when the block ends."""
         before = self._settings
         self._restart(before | dict(settings))
         try:
@@ -183,7 +183,7 @@ def kubelet(
     runtime_socket: Path,
     settings: Mapping[str, object] | None = None,
 ) -> Iterator[Kubelet]:
-    """Run a kubelet until the block ends; when the block starts, it answers, and its node is Ready."""
+    """Run a kubelet until the block ends. The block starts when its node is Ready."""
     running = Kubelet(space, plane=plane, runtime_socket=runtime_socket, settings=settings)
     try:
         running.start()
@@ -193,7 +193,7 @@ def kubelet(
 
 
 def forget_policies(state: Path) -> None:
-    """Remove what would keep a kubelet from a start with another policy, as the operator has to."""
+    """Remove the managers' checkpoints, as an administrator must before a change of their policies."""
     for manager in ("cpu", "memory"):
         (state / f"{manager}_manager_state").unlink(missing_ok=True)
 
@@ -209,7 +209,7 @@ def _is_ready(plane: ControlPlane, name: str) -> bool:
 
 
 def answers(pod_resources: Path) -> bool:
-    """Return whether a kubelet answers there."""
+    """Return whether a kubelet responds on this PodResources socket."""
     try:
         podresources.list_pods(pod_resources)
     except grpc.RpcError:

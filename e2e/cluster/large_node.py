@@ -1,7 +1,7 @@
 """A node with more CPUs than this machine has, with real containers.
 
-The kernel is not told of the CPUs: what the container runtime tells runc is in simulated cgroups
-(noting_runc.sh).
+The simulated CPUs never reach the kernel. A wrapper of runc (noting_runc.sh) records the cpusets that the
+container runtime requests in simulated cgroups.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ RUNTIMES = {"containerd": _containerd, "cri-o": _crio}
 
 @dataclass(frozen=True, slots=True)
 class LargeNode:
-    """Its namespaces and its runtime. ``folder`` has the trees that numaplace reads."""
+    """The node's namespaces and runtime. ``folder`` has the simulated host files that numaplace reads."""
 
     space: Space
     runtime: Runtime
@@ -106,7 +106,7 @@ class LargeNode:
 
     @contextlib.contextmanager
     def refusing(self) -> Iterator[None]:
-        """Have the kernel told of the CPUs, which it refuses."""
+        """Pass the simulated CPUs on to the kernel during the block, so that it rejects them."""
         honest = self.folder / "honest"
         honest.touch()
         try:
@@ -115,7 +115,7 @@ class LargeNode:
             honest.unlink()
 
     def install_driver(self, vendor: Vendor, devices: Sequence[Device]) -> None:
-        """Make the device nodes and CDI devices that the vendor's plugin names: a runtime looks for them."""
+        """Create the device nodes and CDI devices that the plugin allocates, which the runtime requires."""
         inside = self.space.socket
         answer = vendor.content(vendor.resource, list(enumerate(devices)))
         for mount in answer.mounts:
@@ -133,7 +133,7 @@ class LargeNode:
             )
 
     def daemon(self, kubelet: Mapping[str, object], *, nri: Mapping[str, object]) -> Daemon:
-        """Return numaplace for the node's VFs; ``kubelet`` has the settings of that name."""
+        """Return a daemon that serves the node's VFs. ``kubelet`` is that section of its configuration."""
         return Daemon(self.folder / f"numaplace-{nri['mode']}", self.configuration(kubelet, nri=nri))
 
     def configuration(self, kubelet: Mapping[str, object], *, nri: Mapping[str, object]) -> dict[str, object]:
@@ -148,10 +148,11 @@ class LargeNode:
     def cpu_trouble(
         self, whole_cpus: Mapping[str, int], beside: Mapping[str, int] | None = None
     ) -> list[str]:
-        """Say what is wrong: a CPU given away twice or lost, a container with too few.
+        """Return errors in the containers' cpusets, such as CPUs that are assigned twice, lost or missing.
 
-        ``whole_cpus`` has what each running container is to have alone, by its id; 0 for one that shares.
-        ``beside`` has the NUMA node of a container's devices, where it is to share CPUs.
+        ``whole_cpus`` maps each running container's id to its expected number of exclusive CPUs, or 0 if it
+        shares CPUs. ``beside`` maps a sharing container to the NUMA node of its devices, if it must share
+        only that NUMA node's CPUs.
         """
         has = {one: self.cpus(one) for one in whole_cpus}
         alone = {one: has[one] for one, count in whole_cpus.items() if count}
@@ -185,7 +186,7 @@ def large_node(runtime: str, scratch: Path, *, number: int, kubelet: str = "KUBE
     for name in (SANDBOX_IMAGE, IMAGE):
         images.append(folder / f"image{len(images)}.tar")
         images[-1].write_bytes(one_program_image(name, program, entrypoint=("/pause",)))
-    # The node's own trees have no cgroups that could be simulated.
+    # A separate copy of the host files, because cgroups cannot be simulated in the node's own.
     tree = folder / "host"
     TOPOLOGY.write(tree)
     hardware = install(tree, TOPOLOGY)

@@ -1,7 +1,7 @@
-"""Makes the simulated node's trees, before they are mounted over the machine's own. Called by node.sh.
+"""Writes a simulated node's sysfs, procfs and /dev. node.sh then mounts them over the machine's own.
 
-The arguments are a folder, in which ``dev`` is a file system that takes device nodes, the number of NUMA
-nodes, and how many CPUs each has.
+The arguments are a directory, the number of NUMA nodes, and the number of CPUs of each. The directory's
+``dev`` must be a file system that allows device nodes.
 """
 
 from __future__ import annotations
@@ -36,14 +36,14 @@ def _make_device(path: Path, device: int) -> None:
 
 def main(root: Path, numa_nodes: int, cpus_each: int) -> None:
     simulate(root, numa_nodes, cpus_each=cpus_each)
-    # A container gets a device node only if the node has one: each of the cards' is one that does nothing.
+    # A container gets a device node only if the node has it. So each of the cards' becomes a null device.
     for name in device_nodes(root):
         path = root / name.removeprefix("/")
         path.unlink()
         _make_device(path, _NULL)
     for name, (major, minor) in _OWN_DEVICES.items():
         _make_device(root / "dev" / name, os.makedev(major, minor))
-    # Looked for by the kubelet's machine information, and mounted over.
+    # Directories that the kubelet's machine information looks for, or that serve as mount points.
     for name in ("sys/fs/cgroup", "sys/block", "sys/class/net", "dev/pts", "dev/shm", "proc/driver"):
         (root / name).mkdir(parents=True, exist_ok=True)
 

@@ -18,7 +18,7 @@ from cluster.trees import NUMA_NODES, simulated_hardware
 
 @dataclass(frozen=True, slots=True)
 class Binaries:
-    """What build.sh and image.sh have made."""
+    """The programs and the image that build.sh and image.sh have built."""
 
     kubelet: Path
     older_kubelet: Path
@@ -31,7 +31,7 @@ class Binaries:
 
 @contextlib.contextmanager
 def local_cluster(binaries: Binaries, scratch: Path) -> Iterator[Cluster]:
-    """Run a cluster of two unlike nodes until the block ends; n2 has more NUMA nodes and an older kubelet."""
+    """Run a cluster of two nodes until the block ends. n2 has more NUMA nodes and an older kubelet."""
     specs = (
         NodeSpec("n1", 1, numa_nodes=NUMA_NODES["n1"], kubelet=binaries.kubelet),
         NodeSpec("n2", 2, numa_nodes=NUMA_NODES["n2"], kubelet=binaries.older_kubelet),
@@ -96,7 +96,7 @@ def join(
 
 
 def _fetch(url: str) -> str:
-    # The way to the pods is the same from here as from the node.
+    # Pods are reachable from this process just as from the node.
     with urllib.request.urlopen(url, timeout=10) as reply:
         text: str = reply.read().decode()
         return text

@@ -1,4 +1,4 @@
-"""Follows the documents on a fresh cluster."""
+"""Runs the commands of the documents on a fresh cluster."""
 
 from __future__ import annotations
 

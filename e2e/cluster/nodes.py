@@ -10,15 +10,16 @@ from pathlib import Path
 from harness.process import Process
 from harness.waiters import until
 
-# Joins the node's groups, as the namespaces alone do not do, and becomes the command.
+# Joins the node's cgroups, which entering its namespaces does not do, and then executes the command.
 _JOIN = 'while read -r file; do echo 0 >"$file"; done </run/groups; exec "$@"'
 
 
 @dataclass(frozen=True, slots=True)
 class NodeSpec:
-    """What to make: ``number`` is from 1, unique, and part of addresses.
+    """The description of a node. ``number`` is unique, starts at 1, and is part of the node's addresses.
 
-    The kernel refuses containers CPUs that the machine does not have: ``cpus_each`` of a NUMA node are shown.
+    ``cpus_each`` is the number of CPUs that each NUMA node appears to have. The kernel rejects a container's
+    cpuset if the machine lacks those CPUs.
     """
 
     name: str
@@ -38,29 +39,29 @@ class NodeSpec:
 
 @dataclass(frozen=True, slots=True)
 class Space:
-    """The namespaces of a node, and the folder that all its scratch folders are in, seen from outside."""
+    """A node's namespaces, held by the process ``pid``. ``folder`` has its files, as seen from outside."""
 
     spec: NodeSpec
     folder: Path
     pid: int
 
     def command(self, *arguments: str) -> list[str]:
-        """Return the command that runs another one inside."""
+        """Return a command line that runs ``arguments`` inside the node."""
         namespaces = ("--mount", "--net", "--ipc", "--uts", "--cgroup")
         return ["nsenter", f"--target={self.pid}", *namespaces, "--", "sh", "-c", _JOIN, "join", *arguments]
 
     def socket(self, path: Path) -> Path:
-        """Return where a socket of the node's ``/run`` is for us."""
+        """Return the path from outside of a socket in the node's ``/run``."""
         return Path(f"/proc/{self.pid}/root") / path.relative_to("/")
 
     def outside(self, path: Path) -> Path:
-        """Return where a path of the node's ``/var/lib`` or ``/var/log`` is for us."""
+        """Return the path from outside of a file in the node's ``/var/lib`` or ``/var/log``."""
         return self.folder / path.relative_to("/var")
 
 
 @contextlib.contextmanager
 def space(spec: NodeSpec, scratch: Path) -> Iterator[Space]:
-    """Make a node's namespaces and trees; nothing runs in them yet."""
+    """Create a node's namespaces and simulated host files. Nothing runs in them yet."""
     folder = scratch / spec.name
     folder.mkdir()
     script = Path(__file__).with_name("node.sh")

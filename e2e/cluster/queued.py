@@ -31,7 +31,10 @@ class GpuPool:
         return name
 
     def leave_free(self, layout: Sequence[tuple[int, int]]) -> None:
-        """Replace all other pods by fillers, but for these GPUs. Nodes beyond the layout are full."""
+        """Replace all pods by fillers, and leave as many GPUs free as ``layout`` says for each NUMA node.
+
+        Nodes beyond the layout are full.
+        """
         nodes = self.nodes
         self.clear(but={pod for pods in self.fillers.values() for pod in pods})
         added = []
@@ -48,7 +51,7 @@ class GpuPool:
         nodes.wait_for_labels()
 
     def clear(self, *, but: Collection[str] = ()) -> None:
-        """Delete the pending pods first, which would take the room of the others."""
+        """Delete all pods except ``but``. Pending pods go first, or they would take the freed GPUs."""
         self.nodes.delete(sorted(self.cluster.pods().keys() - but, key=lambda pod: pod in self.nodes.bound))
 
     def free(self, node: str, numa: int, count: int = 1) -> None:

@@ -61,7 +61,7 @@ class Containerd:
         self._process: Process | None = None
 
     def start(self) -> None:
-        """Start it, or start it again after ``end``: containers go on meanwhile."""
+        """Start containerd, or restart it after ``end``. Containers keep running in between."""
         folder = self._space.folder / "containerd"
         command = [str(self._binaries / "containerd"), "--config", str(folder / "config.toml")]
         self._process = Process(self._space.command(*command), folder / "containerd.log")
@@ -73,7 +73,7 @@ class Containerd:
         return self._process
 
     def end(self) -> None:
-        """End the process at once."""
+        """Kill the process."""
         if self._process is not None:
             self._process.kill()
 
@@ -135,5 +135,5 @@ def containerd(
 
 
 def write_sandbox_image(archive: Path, program: Path) -> None:
-    """Write the image of what a pod's sandbox runs, one static program."""
+    """Write the image of a pod's sandbox, which contains one static program."""
     archive.write_bytes(one_program_image(SANDBOX_IMAGE, program, entrypoint=("/pause",)))

@@ -14,7 +14,7 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """What a command said."""
+    """A command's standard output and standard error."""
 
     out: str
     err: str
@@ -35,7 +35,7 @@ class Shell:
         self._env = {**kept, "PATH": os.pathsep.join(path)}
 
     def __call__(self, line: str, *, fails: int = 0) -> Said:
-        """Run it; ``fails`` is the exit code that is expected."""
+        """Run a command line, and assert that its exit code is ``fails``."""
         done = subprocess.run(
             ["bash", "-o", "pipefail", "-c", line],
             cwd=self._folder,

@@ -104,7 +104,7 @@ class Expected:
 
 
 class StaticTwins:
-    """``daemon`` runs on ``ours``. ``pods`` says what ``check`` waits for."""
+    """The two nodes. ``daemon`` runs on ``ours``. ``pods`` has the states that ``check`` waits for."""
 
     def __init__(self, plane: ControlPlane, ours: Worker, twin: Worker) -> None:
         self.plane = plane
@@ -123,7 +123,7 @@ class StaticTwins:
 
     @property
     def workloads(self) -> list[Expected]:
-        """All pods but the one that is older than numaplace, as a node's system pods are."""
+        """All pods except the one that started before numaplace, which stands for a node's system pods."""
         return [expected for expected in self.pods.values() if expected.pod is not self._witness]
 
     def configure(self, **nri: object) -> None:
@@ -172,9 +172,10 @@ class StaticTwins:
         _wait_for_none(self._unfinished, "the pods to reach their states")
 
     def check(self, *, restarted: bool = False) -> None:
-        """Wait for the pods, and for their CPUs to be as on the twin.
+        """Wait for the pods, and until their CPUs match those on the twin.
 
-        ``restarted``: numaplace has rebuilt its state from the containers that run. Others may have moved.
+        ``restarted`` says that numaplace has rebuilt its state from the running containers. Stopped
+        containers may then have got other CPUs.
         """
         self.wait_for_pods()
         until(lambda: is_connected(self.daemon), "numaplace to connect", detail=self.daemon.tail)
@@ -220,7 +221,8 @@ class StaticTwins:
             found += [f"{node.name}: {key}: {attempts.get(key)}" for key in sorted(wrong)]
         if found:
             return found
-        # The kubelet admits by the pods that it lists, so their CPUs are free only now.
+        # The kubelet's admission counts the pods that it lists, so a pod's CPUs are free only once it is no
+        # longer listed.
         active = {name for name, expected in self.pods.items() if not expected.phase}
         for node in self.both:
             found += [f"{node.name}: {name} in PodResources" for name in node.listed() ^ active]

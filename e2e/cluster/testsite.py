@@ -1,4 +1,4 @@
-"""A cluster with our chart on it, and what tests ask about both."""
+"""A cluster with the chart installed, which the tests call a *site*, and queries about its daemons."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _DAEMON_SETS = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets"
 
 
 class NodeSite(ClusterNodes):
-    """One node: its pods, its cards, its daemon."""
+    """One node of the site, with its pods, its cards and its daemon."""
 
     def __init__(self, api: Api, node: Node, kubectl: Callable[..., str]) -> None:
         super().__init__(api, [node])
@@ -45,7 +45,7 @@ class NodeSite(ClusterNodes):
         return all(known.get(name) == frozenset(devices) for name, devices in self.hardware.devices.items())
 
     def capacity(self) -> dict[str, str]:
-        """What the node's status says can be allocated of our resources."""
+        """Return the allocatable amounts of the simulated resources, from the Node's status."""
         status: Mapping[str, Any] = self.api.get(f"/api/v1/nodes/{self.name}")["status"]
         return {name: str(status["allocatable"].get(name)) for name in self.hardware.devices}
 
@@ -54,7 +54,7 @@ class NodeSite(ClusterNodes):
         return str(status["nodeInfo"]["kubeletVersion"])
 
     def sockets(self) -> list[str]:
-        """Names in the kubelet's folder of device-plugin sockets."""
+        """Return the names of the sockets in the kubelet's device-plugins directory."""
         return [path.name for path in self._device_plugins.iterdir() if path.is_socket()]
 
     def daemon_pods(self) -> list[str]:
@@ -92,7 +92,7 @@ class NodeSite(ClusterNodes):
         return str(status["containerID"]).removeprefix("containerd://")
 
     def daemon_log(self) -> list[Json]:
-        """What the node's daemon has logged, line after line."""
+        """Return the parsed lines of the daemon's log."""
         return [json.loads(line) for line in self._kubectl("logs", self.daemon_pod()).splitlines()]
 
     def decisions(self, pod: str) -> list[Json]:
@@ -101,18 +101,18 @@ class NodeSite(ClusterNodes):
         return [one for one in lines if one["event"] == "decision" and one["pod"] == f"default/{pod}"]
 
     def metrics_url(self) -> str:
-        """Where the metrics of the daemon that runs now are."""
+        """Return the metrics URL of the current daemon pod."""
         (pod,) = self._daemon_pods()
         return f"http://{pod['status']['podIP']}:{_METRICS_PORT}/metrics"
 
     def metrics(self, url: str) -> dict[str, float]:
-        """The daemon's metrics by series; without the API server."""
+        """Return the daemon's metrics by series. This works without the API server."""
         lines = (line for line in self._fetch(url).splitlines() if not line.startswith("#"))
         return {series: float(value) for series, value in (line.rsplit(" ", 1) for line in lines)}
 
 
 class Site:
-    """A running cluster of two nodes. ``node`` is the first one, ``other`` the second, ``both`` either."""
+    """A running cluster of two nodes, ``node`` and ``other``. ``both`` runs pods on either of them."""
 
     def __init__(self, cluster: Cluster, *, helm: Path, kubectl: Path, folder: Path) -> None:
         self.cluster = cluster
@@ -134,9 +134,9 @@ class Site:
         node_configs: Sequence[Mapping[str, object]] = (),
         over: Mapping[str, object] | None = None,
     ) -> None:
-        """Have the chart installed with this configuration, and wait until it is everywhere.
+        """Install or upgrade the chart with this configuration, and wait until it is rolled out.
 
-        ``over`` are values that go over our own.
+        ``over`` has further chart values, which take precedence.
         """
         values = merged(self.values(strategy), {"nodeConfigs": list(node_configs), **(over or {})})
         if self._values is None:

@@ -1,7 +1,7 @@
 """Two equal nodes of one cluster: one with numaplace, and its twin without.
 
-Both have a real kubelet and containerd, 16 simulated CPUs (large_node.py), and vendors' device plugins
-(tests/personas). numaplace relays five of these, serves the VFs itself, and gives out exclusive CPUs.
+Both have a real kubelet and containerd, 16 simulated CPUs (large_node.py), and fake vendor plugins
+(tests/personas). numaplace relays five of these plugins, serves the VFs itself, and assigns exclusive CPUs.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ _PODS = "/api/v1/namespaces/default/pods"
 
 
 class Worker:
-    """One of the two. Its pods' names end with its own, as those of static pods do; here they are without."""
+    """One of the two nodes.
+
+    Its pods' names end with the node's name, as those of static pods do. The methods omit that suffix.
+    """
 
     def __init__(self, large: LargeNode, kubelet: Kubelet, api: Api) -> None:
         self.large = large
@@ -58,7 +61,7 @@ class Worker:
         return {self.short(pod): id_ for (pod, _), id_ in self.large.cri().running().items()}
 
     def refused(self) -> dict[str, str]:
-        """Return what the kubelet says of each pod that has failed."""
+        """Return the kubelet's reason and message for each failed pod."""
         return {
             self.short(pod): f"{status.get('reason')}: {status.get('message')}"
             for pod, status in self.kubelet.pods().items()
@@ -80,7 +83,7 @@ class Worker:
         return {self.short(pod): held["main"].cpus for pod, held in listed.items() if held["main"].cpus}
 
     def lacking(self) -> list[str]:
-        """Return the resources of which the kubelet lacks devices. Plugins that have ended are started."""
+        """Restart plugins that have exited, and return the resources whose device count is wrong."""
         for one in self.personas.values():
             one.keep()
         known = podresources.allocatable_devices(self._pod_resources)

@@ -120,6 +120,6 @@ class Workstation:
             print(terminal.text)
 
     async def run(self, line: str) -> tuple[int, str]:
-        """Return the exit code and the terminal's text of a line that asks nothing."""
+        """Run a line that needs no input, and return its exit code and the terminal's text."""
         async with self.terminal(line) as terminal:
             return await terminal.exit_code(), terminal.text

@@ -1,4 +1,4 @@
-"""A running guest: started with limits and retries, ended with everything that belongs to it."""
+"""Boots a QEMU guest, with timeouts and retries, and afterwards stops it and removes its files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from harness.process import Process
 from harness.waiters import NeverHappenedError, until
 from numaplace.adapters.host.host import parse_cpulist
 
-# On an idle machine the first sign comes within 7 s, the agent 2 s after it.
+# On an idle machine, the kernel's first output comes within 7 s, and the agent starts 2 s later.
 FIRST_SIGN_SECONDS = 60
 AGENT_SECONDS = 30
 ATTEMPTS = 4
@@ -30,7 +30,7 @@ VFS_PER_PORT = 4
 
 @dataclass(frozen=True, slots=True)
 class Guest:
-    """A guest whose agent answers. ``ports``: TCP port of the guest -> of this machine's loopback address."""
+    """A guest whose agent responds. ``ports`` maps its TCP ports to ports on this machine's loopback."""
 
     machine: Machine
     agent: Agent
@@ -40,11 +40,11 @@ class Guest:
 
     @property
     def image_device(self) -> str:
-        """Where the guest has the archive of the daemon's image."""
+        """The guest's block device with the archive of the daemon's image."""
         return "/dev/vde"
 
     def load(self, *modules: str) -> None:
-        """Load kernel modules with what they need."""
+        """Load kernel modules with their dependencies."""
         for name in modules:
             self.agent.shell(
                 f'while read -r file; do [ -d "/sys/module/$(basename "$file" .ko | tr - _)" ] ||'
@@ -52,7 +52,7 @@ class Guest:
             )
 
     def make_vfs(self, count: int = VFS_PER_PORT) -> None:
-        """Load the drivers, give each port its name and its VFs, and wait until these have drivers, too."""
+        """Load the drivers, name each port and create its VFs, and wait until these are bound to a driver."""
         self.load("igb", "igbvf")
         ports = list(self.machine.ports())
         script = [
@@ -65,7 +65,7 @@ class Guest:
         self.agent.shell(f"for vf in {' '.join(last)}; do until [ -e $vf/driver ]; do sleep 0.2; done; done")
 
     def set_vfs(self, node: int, port: int, count: int) -> None:
-        """Write a port's number of VFs; from one number to another the way is over 0."""
+        """Set a port's number of VFs. The kernel requires 0 between two other numbers."""
         self.agent.write(f"{_sysfs(self.machine.pf(node, port))}/sriov_numvfs", f"{count}\n")
 
     def bind_vfio(self, *addresses: str) -> None:
@@ -97,9 +97,9 @@ class Guest:
 
     @contextlib.contextmanager
     def network_namespace(self) -> Iterator[Callable[[str], None]]:
-        """Make a network namespace, as a pod has; yield what moves a PCI function's network device there.
+        """Create a network namespace, and yield a function that moves a PCI function's netdev there.
 
-        At its end the kernel gives the devices back.
+        When the namespace is destroyed, the kernel returns the devices to the host.
         """
         holder = self.agent.start(["unshare", "-n", "sleep", "infinity"], log="/dev/null")
 
@@ -133,7 +133,7 @@ def _sysfs(address: str) -> str:
 def running_guest(
     machine: Machine, built: Mapping[str, Path], scratch: Path, *, logs: GuestLogs
 ) -> Iterator[Guest]:
-    """Run a guest until the block ends. A boot that hangs, or in which QEMU ends, is begun anew."""
+    """Run a guest until the block ends. If a boot hangs or QEMU exits during it, try again."""
     with contextlib.ExitStack() as stack:
         for number in range(1, ATTEMPTS + 1):
             attempt = _attempt(machine, built, scratch / f"boot{number}", logs=logs)

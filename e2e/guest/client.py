@@ -19,7 +19,7 @@ RUN_SECONDS = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """How a command in the guest ended."""
+    """The exit code and output of a command in the guest."""
 
     code: int
     output: str
@@ -33,7 +33,7 @@ class Agent:
         self._port = port
 
     def answers(self) -> bool:
-        """Whether it is there yet."""
+        """Return whether the agent responds yet."""
         try:
             return self.attempt("true", seconds=3).code == 0
         except (OSError, http.client.HTTPException):
@@ -42,7 +42,7 @@ class Agent:
     def attempt(
         self, *argv: str, seconds: float = RUN_SECONDS, env: Mapping[str, str] | None = None
     ) -> Outcome:
-        """Run a command to its end, whatever comes of it."""
+        """Run a command, and return its outcome even if it fails."""
         request = {"argv": argv, "seconds": seconds, "env": _assignments(env)}
         return Outcome(**json.loads(self._ask("POST", "/run", request, limit_seconds=seconds + 5)))
 
@@ -114,7 +114,7 @@ class RemoteProcess:
         self._end(signal.SIGKILL, limit_seconds=20)
 
     def stop(self, *, limit_seconds: float = 40) -> int:
-        """Ask it to end; return its exit code."""
+        """Send SIGTERM, and return the exit code."""
         return self._end(signal.SIGTERM, limit_seconds=limit_seconds)
 
     def _end(self, number: signal.Signals, *, limit_seconds: float) -> int:

@@ -12,7 +12,7 @@ import pytest
 
 HERE = Path(__file__).parent
 
-# With e2e/run.sh, which has a simulated node, there is nothing here to run.
+# e2e/run.sh has a simulated node and no guest, so it collects none of these tests.
 collect_ignore_glob = [] if "NUMAPLACE_GUEST_BUILT" in os.environ else ["test_*.py"]
 
 from guest.keeper import GuestLogs  # noqa: E402
@@ -28,7 +28,7 @@ def pytest_configure(config: pytest.Config) -> None:
         return
     config.stash[_LOGS] = GuestLogs(HERE / "logs")
     config.stash[_REPORT] = Report()
-    # A polite end from outside tears the fixtures down, as Ctrl-C does.
+    # Let SIGTERM tear down the fixtures, as Ctrl-C does.
     signal.signal(signal.SIGTERM, _interrupt)
 
 
@@ -64,14 +64,14 @@ def logs(pytestconfig: pytest.Config) -> GuestLogs:
 
 @pytest.fixture(scope="session")
 def built() -> Mapping[str, Path]:
-    """What build.sh has made, by name."""
+    """The paths of the files that build.sh has built, by name."""
     lines = Path(os.environ["NUMAPLACE_GUEST_BUILT"]).read_text().splitlines()
     return {name: Path(path) for name, path in (line.split("=", 1) for line in lines)}
 
 
 @pytest.fixture(scope="session")
 def scratch() -> Path:
-    """A folder that run.sh removes."""
+    """A directory that run.sh removes."""
     return Path(os.environ["NUMAPLACE_GUEST_SCRATCH"])
 
 

@@ -15,7 +15,7 @@ from harness.waiters import until
 
 CONFIGURATION = "/etc/numaplace.yaml"
 READY_SECONDS = 300
-# A guest without KVM is 15 times slower than a node: what is waited for here takes its time.
+# A guest without KVM is 15 times slower than a real node, so the deadline is long.
 BASE: Mapping[str, object] = {
     "deadline": "10s",
     "rescanInterval": "3s",
@@ -25,7 +25,7 @@ BASE: Mapping[str, object] = {
 
 
 class GuestDaemon:
-    """One daemon, with one configuration after the other; killed and started again at will."""
+    """The guest's daemon, which tests can reconfigure, kill and restart."""
 
     def __init__(self, guest: Guest) -> None:
         self._guest = guest
@@ -33,7 +33,7 @@ class GuestDaemon:
         self._config = ""
 
     def use(self, config: Mapping[str, object]) -> None:
-        """Have a daemon with this configuration: by a reload if one runs. Returns when it is in force."""
+        """Start the daemon with this configuration, or reload it if it runs. Wait until that is done."""
         text = yaml.safe_dump({**BASE, **config}, sort_keys=False)
         if self.alive and text == self._config:
             return
@@ -45,9 +45,10 @@ class GuestDaemon:
             self.start()
 
     def start(self) -> None:
-        """Start it with the last configuration, and wait until its pages are there.
+        """Start the daemon with the last configuration, and wait until it serves its metrics.
 
-        They are its own: one from before, which may still be ending as a container, is waited for.
+        An earlier daemon may still be terminating in a container. This waits for it first, so that its
+        metrics are not mistaken for the new daemon's.
         """
         self.wait_gone()
         self._process = self._guest.agent.start(
@@ -61,7 +62,7 @@ class GuestDaemon:
         until(listens, "the daemon's metrics", limit_seconds=READY_SECONDS, detail=self.tail)
 
     def wait_gone(self) -> None:
-        """Wait until no daemon's pages are there."""
+        """Wait until no daemon serves metrics."""
         until(lambda: not self.metrics(), "an earlier daemon's pages to go", limit_seconds=READY_SECONDS)
 
     def _reload(self) -> None:
@@ -76,13 +77,13 @@ class GuestDaemon:
         )
 
     def _reloads(self) -> tuple[float] | None:
-        """How many configurations it has taken; None while it does not say."""
+        """Return the count of accepted reloads in a tuple, which is true even for 0; None if unknown."""
         assert self.alive, f"the daemon ended: {self.tail()}"
         count = self.metric("numaplace_reloads_total", result="accepted")
         return None if count is None else (count,)
 
     def kill(self) -> None:
-        """SIGKILL: no chance to say goodbye."""
+        """Send SIGKILL, so that the daemon cannot clean up."""
         if self._process is not None and self.alive:
             self._process.kill()
         self._process = None
@@ -99,7 +100,7 @@ class GuestDaemon:
         return self._process is not None and self._process.exit_code is None
 
     def metrics(self) -> str:
-        """Return the metrics page; empty while it is not there."""
+        """Return the text of /metrics, or an empty string if the daemon does not respond."""
         return self._get("/metrics")[1]
 
     def samples(self, name: str) -> list[tuple[Mapping[str, str], float]]:
@@ -114,7 +115,7 @@ class GuestDaemon:
         return get_page(f"http://127.0.0.1:{self._guest.ports[DAEMON_PORT]}{path}", limit_seconds=15)
 
     def log(self) -> str:
-        """Return all that it has written."""
+        """Return the daemon's whole log."""
         return self._guest.agent.read(log_path("numaplace"))
 
     def tail(self, lines: int = 15) -> str:

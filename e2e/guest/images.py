@@ -1,10 +1,10 @@
-"""Makes what a guest boots from: the kernel as a plain ELF file, the initial RAM file system, and its disks.
+"""Builds a guest's boot files: the kernel as a plain ELF file, the initial RAM file system, and the disks.
 
     images.py PACKAGES CACHE IMAGE INIT NAME=FILE...
 
-``PACKAGES``: the folder of packages.sh; ``IMAGE``: the archive of cluster/image.sh, whose layers are the
-guest's root file system; ``NAME=FILE``: the programs of the payload. Prints lines of ``name=path``. Each part
-is kept in the cache folder under a name that tells what it was made from, and made again when that changes.
+``PACKAGES`` is the directory of packages.sh. ``IMAGE`` is the archive of cluster/image.sh, whose layers
+become the guest's root file system. Each ``NAME=FILE`` is a program for the payload disk. The output is lines
+of ``name=path``. Each file is cached in ``CACHE`` under a hash of its inputs, and rebuilt when they change.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-# What the root file system and the agent need; the rest is loaded by tests.
-# ext4 asks the kernel for crc32c by a name that only an installed modprobe resolves.
+# The modules that the root file system and the agent need. Tests load the others. crc32c is listed because
+# ext4 requests it by an alias that only an installed modprobe resolves.
 BOOT_MODULES = ("crc32c_generic", "virtio_pci", "virtio_net", "virtio_blk", "squashfs", "overlay", "ext4")
 DEVICE_MODULES = ("igb", "igbvf", "vfio-pci", "vfio_iommu_type1", "virtio-gpu")
 _XZ = b"\xfd7zXZ\0"
@@ -67,7 +67,7 @@ def main(arguments: Sequence[str]) -> None:
 
 
 class Cache:
-    """A folder of files that are made once; an older file of the same kind goes when a new one is there."""
+    """A directory of built files. A new file replaces older ones of the same kind."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -88,7 +88,7 @@ class Cache:
 
 
 def unpack_kernel(vmlinuz: Path, target: Path) -> None:
-    """Write the ELF file inside: a machine that boots by it (PVH) skips unpacking, seconds without KVM."""
+    """Extract the kernel's ELF file. Booting it (PVH) skips decompression, which is slow without KVM."""
     packed = vmlinuz.read_bytes()
     position = packed.find(_XZ)
     while position >= 0:
@@ -104,7 +104,7 @@ def unpack_kernel(vmlinuz: Path, target: Path) -> None:
 
 
 class Modules:
-    """The modules of a kernel, and what each needs (its modinfo says so; nobody has run depmod)."""
+    """A kernel's modules. Their dependencies are read from modinfo, because depmod has not been run."""
 
     def __init__(self, folder: Path) -> None:
         self._paths = {_module_name(path): path for path in folder.rglob("*.ko")}
@@ -220,7 +220,7 @@ def _squash(tools: Path, target: Path, source: str, *options: str, stdin=None) -
         str(target),
         *options,
         *("-comp", "lz4", "-noappend", "-no-progress", "-quiet", "-mkfs-time", "0"),
-        # What is made from folders belongs to root; a layer says itself who owns what.
+        # Files from a directory belong to root. A layer's archive has its own owners.
         *(() if options else ("-all-root",)),
     ]
     subprocess.run(command, check=True, stdin=stdin or subprocess.DEVNULL, stdout=sys.stderr)

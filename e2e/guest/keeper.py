@@ -20,7 +20,7 @@ def log_path(name: str) -> str:
 
 
 class GuestLogs(LogKeeper):
-    """As ``LogKeeper``, with logs that have to be fetched first."""
+    """A ``LogKeeper`` that first fetches the logs from the guests."""
 
     def __init__(self, kept: Path) -> None:
         super().__init__(kept)
@@ -28,7 +28,7 @@ class GuestLogs(LogKeeper):
 
     @contextlib.contextmanager
     def following(self, agent: Agent, folder: Path) -> Iterator[None]:
-        """Keep the guest's logs, too; ``folder`` takes them on the way."""
+        """Also keep this guest's logs. They are downloaded to ``folder``."""
         agent.run("mkdir", "-p", LOG_FOLDER)
         self._guests[folder] = agent
         try:
@@ -41,7 +41,7 @@ class GuestLogs(LogKeeper):
 
     def keep(self, test: str) -> list[tuple[Path, str]]:
         for folder, agent in self._guests.items():
-            # A guest that hangs shows that on its console.
+            # If the guest hangs, its logs cannot be fetched, but its console shows that.
             with contextlib.suppress(OSError, http.client.HTTPException, AssertionError):
                 for name in NAMES:
                     (folder / f"{name}.log").write_text(agent.read(log_path(name)))

@@ -20,9 +20,10 @@ DISPLAY = "virtio-gpu-pci"
 class NumaNode:
     """One NUMA node. Without CPUs it has memory only.
 
-    ``ports``: of one igb NIC, each a PF with seven VFs; ``displays``: QEMU's display adapters. ``switches``:
-    in place of both, so many PCIe switches, each with a NIC of one port and a display adapter below it.
-    ``later``: the firmware names it for CPUs that are not plugged, and so the kernel keeps an id for it.
+    ``ports`` is the number of ports of one igb NIC, each a PF with seven VFs. ``displays`` are QEMU's display
+    adapters. ``switches`` replaces both by that many PCIe switches, each with a single-port NIC and a display
+    adapter. With ``later``, the firmware assigns the NUMA node a CPU that is not plugged in yet, so the
+    kernel reserves an id for it.
     """
 
     cpus: int = 2
@@ -35,14 +36,15 @@ class NumaNode:
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """A guest. The index of a node is its id in the firmware.
+    """A guest. The index of a NUMA node in ``nodes`` is its id in the firmware.
 
-    It is the kernel's, too, if nodes with CPUs come first, then those for later, then those with memory
-    alone: the kernel gives ids in the order in which the firmware names nodes, CPUs before memory.
+    The kernel assigns ids in the order in which the firmware names NUMA nodes, CPUs before memory. So its ids
+    equal the indexes if NUMA nodes with CPUs come first, then those with ``later``, then those with only
+    memory.
     """
 
     nodes: tuple[NumaNode, ...]
-    # Room for memory that is plugged in later.
+    # Slots for memory that is hot-plugged later.
     memory_slots: int = 0
     # systemd is the first process, and the cgroup driver of containerd and the kubelet.
     systemd: bool = False
@@ -53,11 +55,12 @@ class Machine:
 
     @property
     def kernel_arguments(self) -> str:
-        """What the kernel has to be told.
+        """The kernel's command line.
 
-        CPUs that may come would bring their nodes with them. And page tables that change at every system
-        call are dear where a processor's caches of them are emulated. On a busy machine the emulated timer
-        is late, and a kernel that checks it gives up.
+        ``possible_cpus`` keeps unplugged CPUs from bringing their NUMA nodes online. ``mitigations=off``
+        avoids a switch of page tables at every system call, which is expensive with an emulated TLB.
+        ``no_timer_check`` is needed on a busy machine, where the emulated timer is late and the kernel would
+        give up.
         """
         arguments = f"possible_cpus={self.cpus} mitigations=off no_timer_check intel_iommu=on"
         # The kernel passes an argument that it does not know to init.sh, as a variable.
@@ -87,7 +90,7 @@ class Machine:
         return f"0000:{self.bus(node) + 1 + slot:02x}:00.0"
 
     def _below_switch(self, node: int, number: int) -> int:
-        """The bus of a switch's NIC; each switch takes four: its own two, and one for each of its cards."""
+        """Return the bus of a switch's NIC. A switch uses four buses: two itself, and one for each card."""
         return self.bus(node) + 4 * number + 3
 
     def ports(self) -> Iterator[tuple[int, int]]:
@@ -106,8 +109,9 @@ class Machine:
         )
         return [
             *("-machine", "q35,kernel-irqchip=split"),
-            # With a thread for each CPU, a tenth of all boots hang, and in another tenth QEMU ends: a CPU
-            # uses the memory map that another has just replaced (iotlb_to_section). One takes 1 s more.
+            # With a thread for each CPU, a tenth of all boots hang, and in another tenth QEMU crashes: one
+            # CPU uses a memory map that another has just replaced (iotlb_to_section). A single thread takes
+            # 1 s longer.
             *("-accel", "tcg,thread=single"),
             # Fewer instructions to emulate than with "max": Python is a fifth faster.
             *("-cpu", "Nehalem"),
@@ -148,7 +152,7 @@ class Machine:
             nic = _slot(root, next(slots), 16 * number)
             yield from nic.arguments
             for port in range(node.ports):
-                # Where alternative routing IDs are on, a function has to name the next one.
+                # With Alternative Routing-ID Interpretation (ARI), each function must name the next one.
                 more = port + 1 < node.ports
                 several = ",multifunction=on" if node.ports > 1 else ""
                 several += ",x-pcie-ari-nextfn-1=on" if more else ""
@@ -190,8 +194,9 @@ def command(
 ) -> list[str]:
     """Return the command that runs the machine.
 
-    ``built``: what build.sh has made; ``disk``: what the guest may write to; ``control``: where QEMU's
-    monitor listens; ``ports``: TCP port of the guest -> of this machine's loopback address.
+    ``built`` has the files that build.sh has built, and ``disk`` is the guest's writable disk. ``control`` is
+    the socket of QEMU's monitor. ``ports`` maps the guest's TCP ports to ports on this machine's loopback
+    address.
     """
     tools = built["packages"] / "root"
     libraries = tools / "lib/x86_64-linux-gnu", tools / "usr/lib/x86_64-linux-gnu"

@@ -54,7 +54,7 @@ state = "/run/containerd"
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """Why the kubelet refused a pod."""
+    """Why the kubelet rejected a pod."""
 
     reason: str
     message: str
@@ -62,7 +62,7 @@ class Rejected:
 
 @dataclass(frozen=True, slots=True)
 class Inside:
-    """What a container sees of itself (agent/probe.go)."""
+    """A container's own view of its environment, devices and cpuset, as agent/probe.go reports it."""
 
     env: Mapping[str, str]
     devices: tuple[str, ...]
@@ -74,9 +74,9 @@ class Inside:
 
 @dataclass(frozen=True, slots=True)
 class Bound:
-    """What the kernel says of a container's process: its CPUs, where its memory may come from and is.
+    """The kernel's view of a container's process: its allowed CPUs and NUMA nodes, and its memory.
 
-    ``pages`` counts those of its own by NUMA node, without files.
+    ``pages`` counts the pages of its anonymous mappings by NUMA node.
     """
 
     cpus: frozenset[int]
@@ -103,7 +103,7 @@ class Runtime:
         self.ctr("images", "import", "/run/workload.tar")
 
     def restart(self) -> None:
-        """Kill it and start it again; containers go on."""
+        """Kill containerd and start it again. Containers keep running."""
         assert self._process is not None
         self._process.kill()
         self._launch()
@@ -122,7 +122,7 @@ class Runtime:
     def _answers(self) -> bool:
         assert self._process is not None
         assert self._process.exit_code is None, f"containerd ended: {self._process.tail()}"
-        # The socket of one that was killed is still there.
+        # A killed containerd leaves its socket behind, so only a call shows that the new one is ready.
         return self._agent.attempt("ctr", "--address", _RUNTIME_SOCKET, "version").code == 0
 
     def ctr(self, *arguments: str, seconds: float = 120) -> str:
@@ -132,7 +132,7 @@ class Runtime:
 
 @dataclass
 class GuestNode:
-    """A kubelet in the guest, started with one set of options after the other."""
+    """The guest's kubelet, which tests can restart with other options."""
 
     guest: Guest
     options: KubeletOptions = field(default_factory=KubeletOptions)
@@ -142,7 +142,7 @@ class GuestNode:
     _asked_at: float = -inf
 
     def start(self, options: KubeletOptions) -> None:
-        """Start a kubelet that knows nothing of an earlier one's state."""
+        """Start a kubelet, after removing the checkpoints of the previous one's managers."""
         agent = self.guest.agent
         agent.shell(
             f"mkdir -p {MANIFESTS} /run/volumeplugins; rm -f {STATE}/*_manager_state {log_path('kubelet')}"
@@ -168,7 +168,7 @@ class GuestNode:
         )
 
     def stop(self) -> None:
-        """End it; no pod may be left (``clear``)."""
+        """Stop the kubelet. Call ``clear`` first, so that no pod is left."""
         if self.process is not None:
             self.process.stop()
             self.process = None
@@ -187,7 +187,7 @@ class GuestNode:
         self.create_manifest(pod.name, probe_manifest(pod))
 
     def create_manifest(self, name: str, manifest: Mapping[str, object]) -> None:
-        """Hand over a pod as it is."""
+        """Create a static pod from this manifest, unchanged."""
         self._created.add(name)
         self.guest.agent.write(f"{MANIFESTS}/{name}.json", json.dumps(manifest))
 
@@ -207,7 +207,7 @@ class GuestNode:
         return Rejected(str(status.get("reason")), str(status.get("message")))
 
     def _pods(self) -> Mapping[str, Mapping[str, Any]]:
-        # Flows ask far more often than is good for a kubelet that is emulated, too.
+        # Cache the response: ``harness.flows`` polls too often for a kubelet on an emulated CPU.
         now = time.monotonic()
         if now >= self._asked_at + ASK_SECONDS:
             self._statuses = _patiently(self._ask_pods)
@@ -237,7 +237,7 @@ class GuestNode:
         return _patiently(lambda: podresources.allocatable_numa_nodes(self._pod_resources))
 
     def given(self, pod: str, container: str) -> Inside:
-        """What the container says that it sees."""
+        """Return the container's own view, from the report in its log."""
         pattern = f"/var/log/pods/default_{pod}-{NODE_NAME}_*/{container}/*.log"
         log = until(lambda: self.guest.agent.read(pattern), f"the report of {pod}", limit_seconds=120)
         # The container runtime's own format: time, stream, whether the line is complete, line.
@@ -245,7 +245,7 @@ class GuestNode:
         return Inside(**json.loads(text))
 
     def bound(self, pod: str) -> Bound:
-        """What the kernel says of the process of the pod's first container."""
+        """Return the kernel's view of the process of the pod's first container."""
         text = self._with_pid(
             pod, "grep _allowed_list: /proc/$pid/status; grep anon= /proc/$pid/numa_maps || true"
         )
@@ -273,7 +273,7 @@ class GuestNode:
         return self.guest.agent.shell(f"pid=$({find})\n{script}")
 
     def container_id(self, pod: str) -> str:
-        """The pod's first container. A kubelet that has just started has to look at its pods first."""
+        """Return the id of the pod's first container. A kubelet that has just started reports it late."""
 
         def found() -> str:
             for status in self._pods().get(f"{pod}-{NODE_NAME}", {}).get("containerStatuses", ()):
@@ -310,7 +310,7 @@ def probe_manifest(pod: Pod) -> dict[str, Any]:
 
 
 def _patiently(ask: Callable[[], T]) -> T:
-    """Ask a kubelet that runs; it may take longer than the call's own limit, when all is busy."""
+    """Call a running kubelet, and retry after errors: on a busy guest, a single call may time out."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     while True:
         try:

@@ -16,7 +16,7 @@ ALL = frozenset(range(6))
 
 
 def serve(site: Site, mode: str, *, kubelet: KubeletOptions | None = None, **nri: object) -> None:
-    """Have a daemon that containerd is connected to."""
+    """Run the daemon in this NRI mode, and wait until it is connected to containerd."""
     site.under(kubelet or KubeletOptions())
     site.serve("least-allocated", more={"nri": {"mode": mode, **nri}, "rescanInterval": "60s"})
     if mode != "off":

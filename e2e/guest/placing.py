@@ -1,4 +1,4 @@
-"""Kubelets that align pods, and what they, steering and containers say about that."""
+"""Options for a kubelet that aligns pods, and checks of their alignment and of steering."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from numaplace.adapters.host.host import parse_cpulist
 
 
 def aligned(policy: str) -> KubeletOptions:
-    """A kubelet that gives pods exclusive CPUs and memory of the NUMA node where it puts their devices."""
+    """Return options for exclusive CPUs and static memory under this Topology Manager policy."""
     return KubeletOptions(
         topology_manager_policy=policy,
         static_cpu_manager=True,

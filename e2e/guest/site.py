@@ -1,4 +1,4 @@
-"""A guest with two NUMA nodes and all that tests want on it, used by one test after the other."""
+"""The *site* that the guest tests share: a guest of two NUMA nodes, its runtime, kubelet and daemon."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ TWO_NODES = Machine((NumaNode(cpus=3, displays=_VIRTIO), NumaNode(cpus=3, displa
 
 @dataclass
 class Site:
-    """A guest whose first ports have VFs with a network driver, and the second ones for userspace drivers.
+    """A guest in which each NIC's first port has VFs with a network driver, and its second for vfio-pci.
 
-    One kubelet and one daemon at a time; both go on as long as the tests ask for the same.
+    One kubelet and one daemon run at a time. Both keep running while tests request the same settings.
     """
 
     guest: Guest
@@ -51,7 +51,7 @@ class Site:
         return tuple(self.machine.ports())
 
     def vfs(self, resource: str) -> dict[str, tuple[int, ...]]:
-        """The VFs of a resource, by how the machine was made, with their NUMA nodes."""
+        """Return the NUMA nodes of each VF of a resource, derived from the machine's description."""
         wanted = {NET: 0, VFIO: 1}[resource]
         return {
             self.machine.vf(node, port, index): (node,)
@@ -76,7 +76,7 @@ class Site:
         sources: Mapping[str, Mapping[str, object]] = SOURCES,
         more: Mapping[str, object] | None = None,
     ) -> GuestDaemon:
-        """Run a daemon with these resources, and wait until the kubelet has taken them."""
+        """Run a daemon with these resources, and wait until it has registered them with the kubelet."""
         resources = [{"name": name, **source} for name, source in sources.items()]
         self.daemon.use({"strategy": strategy, "resources": resources, **(more or {})})
         for name in sources:

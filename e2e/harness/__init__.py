@@ -1,1 +1,1 @@
-"""What the end-to-end tests are built from: a node to run on, pods, a daemon, and ways to look."""
+"""The building blocks of the end-to-end tests: a node, pods, a daemon, and ways to observe them."""

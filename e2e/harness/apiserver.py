@@ -1,4 +1,4 @@
-"""An API server for the simulated node's daemon: the package's own fake, told what the kubelet's pods are."""
+"""The fake API server for the simulated node's daemon, into which tests copy the kubelet's pods."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Cluster:
         return {"cluster": {"enabled": True}}
 
     def announce(self, pod: Pod) -> None:
-        """Have a pod of this node before its kubelet does, as a scheduled one is known."""
+        """Create a pod of this node before its kubelet has it, as happens with a scheduled pod."""
         manifest = pod.manifest()
         name = f"{pod.name}-{NODE_NAME}"
         metadata = {**manifest["metadata"], "name": name, "uid": f"uid-{name}"}
@@ -43,7 +43,7 @@ class Cluster:
         self.api.kubelets[NODE_NAME] = kubelet.configz()
 
     def mirror(self, kubelet: Kubelet) -> None:
-        """Have the kubelet's pods as they are now: a kubelet with an API server does so by mirror pods."""
+        """Copy the kubelet's current pods to the API server, as a connected kubelet does by mirror pods."""
         items = kubelet.pod_objects()
         for item in items:
             self.api.put({**item, "spec": {**item["spec"], "nodeName": NODE_NAME}})
@@ -54,10 +54,10 @@ class Cluster:
 
 @contextlib.contextmanager
 def fake_cluster(folder: Path) -> Iterator[Cluster]:
-    """Serve while the context is open; ``folder`` gets a kubeconfig.
+    """Serve while the context is open, and write a kubeconfig into ``folder``.
 
-    As in a real cluster, the server has an authority of its own. Without one, the daemon would load all of
-    the system's authorities each minute, which takes a starved daemon longer than its limit.
+    As in a real cluster, the server has its own CA. Without one, the daemon would load all of the system's
+    CAs each minute, which takes a starved daemon longer than its timeout.
     """
     server, pair = FakeApiServer(), self_signed(_SERVER_NAME, datetime.now(UTC))
     with server.serving(tls=pair.context) as url:

@@ -1,4 +1,4 @@
-"""Where pods run. Flows and tests know only ``Backend``; the simulated node is one of them."""
+"""Defines ``Backend``, through which tests run pods on a node, and implements it for the simulated node."""
 
 from __future__ import annotations
 
@@ -23,32 +23,32 @@ from harness.waiters import until
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """Why the kubelet refused a pod."""
+    """Why the kubelet rejected a pod."""
 
     reason: str
     message: str
 
 
 class Backend(Protocol):
-    """A node that pods can be put on, by the names that the test gave them."""
+    """A node that runs pods. The methods identify pods by the names that the test gave them."""
 
     def create(self, pod: Pod) -> None:
-        """Hand the pod over; do not wait."""
+        """Create the pod without waiting for it."""
 
     def delete(self, name: str) -> None:
-        """Ask for the pod's end; do not wait."""
+        """Request the pod's deletion without waiting for it."""
 
     def running(self, name: str) -> frozenset[str]:
         """The names of the pod's running containers."""
 
     def rejected(self, name: str) -> Rejected | None:
-        """Why the pod was refused, if it was."""
+        """Why the pod was rejected, or None if it was not."""
 
     def held(self) -> Mapping[str, Mapping[str, Held]]:
         """Pod name -> container name -> what PodResources says it holds."""
 
     def given(self, pod: str, container: str) -> CreatedContainer:
-        """What the container runtime was last asked to give to the container."""
+        """The settings with which the kubelet last created the container."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +96,7 @@ class SimulatedNode:
         return _rejection(self.kubelet.pods().get(_full(name), {}))
 
     def all_rejected(self) -> dict[str, Rejected]:
-        """Pod name -> why the kubelet refused it, of those that it refused."""
+        """Return the reason for each pod that the kubelet rejected, by name."""
         found = {name: _rejection(status) for name, status in self.kubelet.pods().items()}
         return {_short(name): refusal for name, refusal in found.items() if refusal is not None}
 
@@ -105,7 +105,7 @@ class SimulatedNode:
         return {_short(name): containers for name, containers in self.runtime.all_running().items()}
 
     def known(self) -> frozenset[str]:
-        """The pods that the kubelet has, also those that are about to end."""
+        """The pods that the kubelet knows, including terminating ones."""
         listed = map(_short, podresources.list_pods(self.kubelet.pod_resources_socket))
         return frozenset(map(_short, self.kubelet.pods())) | frozenset(listed)
 
@@ -132,7 +132,7 @@ class SimulatedNode:
         )
 
     def clear(self, *, but: Collection[str] = ()) -> None:
-        """Delete every pod, but for some, and wait until the kubelet has forgotten them."""
+        """Delete all pods except ``but``, and wait until the kubelet has forgotten them."""
         for name in self._created.difference(but):
             self.delete(name)
         until(
@@ -167,7 +167,7 @@ _numbers = itertools.count(1)
 def simulated_node(
     tools: Tools, scratch: Path, *, topology: SimulatedTopology, options: KubeletOptions, logs: LogKeeper
 ) -> Iterator[SimulatedNode]:
-    """Start a node for a group of tests; at the end nothing of it is left."""
+    """Run a node for a group of tests, and stop its kubelet and runtime afterwards."""
     folder = scratch / str(next(_numbers))
     folder.mkdir()
     runtime = StubRuntime(folder / "cri.sock")

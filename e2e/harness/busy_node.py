@@ -65,7 +65,7 @@ class Wave:
 
 @dataclass(frozen=True, slots=True)
 class BusyNode:
-    """The node. It has no daemon, and is therefore its own twin, outside of ``daemon``."""
+    """The node. Outside of the context ``daemon`` it runs without numaplace, which gives the baseline."""
 
     site: EquippedNode
     cluster: Cluster
@@ -74,7 +74,10 @@ class BusyNode:
     plugin_pids: tuple[int, ...]
 
     def wave(self, sizes: Collection[int], *, saturated: bool) -> Wave:
-        """Run one pod after the other, with so many GPUs and VFs each; then delete them. None may fail."""
+        """Run a pod for each of ``sizes`` in turn, with that many GPUs and VFs. Then delete them all.
+
+        Every pod must be admitted.
+        """
         node = self.site.node
         pods = [Pod.of(unique("train"), {NVIDIA: size, VF: size}) for size in sizes]
         with self.weights.saturated() if saturated else contextlib.nullcontext():

@@ -1,4 +1,4 @@
-"""The kubelet's own managers as a process: scenarios in, outcomes out (e2e/conformance)."""
+"""Runs scenarios through the kubelet's real managers, which e2e/conformance builds into a program."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ _MEMORY_FILES = Path("/dev/shm")
 
 
 class ConformanceError(Exception):
-    """The process ended or kept silent. A scenario that the kubelet refuses is an outcome instead."""
+    """The process exited or timed out. A scenario that the kubelet rejects is an outcome, not an error."""
 
 
 def normalise(scenario: Mapping[str, Any]) -> Scenario:
     """Return the scenario with every device's id written out: ``count`` becomes ``ids``.
 
-    Ids are ``<last part of the resource>-<numa>-<i>``, i counting on over the entries of a resource and NUMA
-    node; several NUMA nodes are joined by ``.``, and none reads ``any``.
+    An id is ``<last part of the resource>-<numa>-<i>``, where i continues across the entries of the same
+    resource and NUMA node. Several NUMA nodes are joined by ``.``, and a device without any has ``any``.
     """
     result = copy.deepcopy(dict(scenario))
     next_index: dict[str, int] = {}
@@ -91,9 +91,10 @@ class ConformanceProcess:
         tries: int = 64,
         state_files: Mapping[str, str] | None = None,
     ) -> Outcome:
-        """Run one scenario; ``ConformanceError`` if no answer comes within the limit.
+        """Run one scenario. Raises ``ConformanceError`` if the process does not respond in time.
 
-        ``tries`` bounds the runs until the kubelet's arbitrary picks among reusable devices are the lowest.
+        The kubelet picks among reusable devices at random. The program repeats the scenario up to ``tries``
+        times, until the kubelet has picked the lowest ids.
         """
         request = {
             "scenario": normalise(scenario),
@@ -127,11 +128,11 @@ _LACKING_DEVICE = re.compile(
 
 
 def differences(kubelet: Outcome, other: Outcome) -> list[str]:
-    """Say where another outcome (the contract's ``simulate -o json``) disagrees with the kubelet's.
+    """Return how ``other``, in the format of ``simulate -o json``, differs from the kubelet's outcome.
 
-    Only what is determined is compared. Where a container lacks devices of two resources, the kubelet names
-    either; that part of the message is left out. After a device choice that chance did not make the lowest
-    one, the rest of the scenario is left out, too.
+    Only deterministic results are compared. If a container lacks devices of two resources, the kubelet names
+    either one, so that part of the message is ignored. Once a random choice of devices has missed the lowest
+    ids, the rest of the scenario is ignored too.
     """
     found: list[str] = []
     if bool(kubelet.get("error")) != bool(other.get("error")):
@@ -159,7 +160,7 @@ def _step_differences(kubelet: Outcome, other: Outcome) -> list[str]:
         pairs.append(("containers", names, [one["name"] for one in other["containers"]]))
         for mine, theirs in zip(kubelet["containers"], other["containers"], strict=False):
             keys = ["affinity", "cpus", "memory", "devices"]
-            # Without an affinity, preferred says only whether the Topology Manager was asked.
+            # Without an affinity, ``preferred`` only shows whether the Topology Manager was consulted.
             keys += ["preferred"] if mine["affinity"] is not None else []
             pairs += [(f"{mine['name']}.{key}", mine[key], theirs.get(key)) for key in keys]
     return [

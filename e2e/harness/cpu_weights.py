@@ -26,7 +26,7 @@ _MOUNT = Path("/sys/fs/cgroup")
 _IS_V2 = (_MOUNT / "cgroup.controllers").exists()
 _ROOT = _MOUNT if _IS_V2 else _MOUNT / "cpu"
 _NODE_WEIGHT = 8
-"""On each of its cores, the node weighs as much as so many processes. Other tests move to the other cores."""
+"""The node's weight on each of its cores, in ordinary processes. This pushes other tests to other cores."""
 
 SYSTEM, DAEMON = "system", "kubepods/burstable"
 PLUGINS = ("kubepods/plugin-0", "kubepods/plugin-1")
@@ -71,7 +71,7 @@ class WeightedNode:
         (self._directory / group / name).write_text(str(convert(request_millicores)))
 
     def request_as_with_v2(self, group: str, request_millicores: int) -> None:
-        """Give the group cgroup v2's proportion to a job, in which a small request weighs more than in v1."""
+        """Set a request with cgroup v2's ratio to a job's weight, which favours small requests over v1."""
         self.request(
             group, request_millicores if _IS_V2 else 1000 * weight(request_millicores) // weight(1000)
         )

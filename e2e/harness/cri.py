@@ -1,7 +1,8 @@
-"""A stub container runtime: it runs nothing, remembers everything.
+"""A stub container runtime, which runs no containers and records the kubelet's requests.
 
-The kubelet speaks CRI v1 to it over a unix socket. It lives in the test process, so it survives a kubelet
-restart as a real runtime does. Calls that it does not know fail with UNIMPLEMENTED: an "older runtime".
+The kubelet calls it with CRI v1 over a Unix socket. It runs in the test process, so it survives a kubelet
+restart as a real runtime does. Calls that it does not implement fail with UNIMPLEMENTED, as they would with
+an older runtime.
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ from harness.pods import EXIT_COMMAND, IMAGE
 
 @dataclass(frozen=True, slots=True)
 class CreatedContainer:
-    """What the kubelet asked the runtime to give to one container.
+    """The settings with which the kubelet created a container.
 
-    ``devices`` are paths on the host. ``device_nodes`` are the same with the path in the container and the
-    permissions, ``mounts`` paths on the host and in the container and whether it may only be read.
+    ``devices`` are paths on the host. ``device_nodes`` has the same devices as (host path, container path,
+    permissions). ``mounts`` are (host path, container path, read-only).
     """
 
     pod: str
@@ -63,7 +64,7 @@ class _Container:
 
 @dataclass(slots=True)
 class _Book:
-    """Everything the runtime knows, behind one lock."""
+    """The runtime's whole state, protected by one lock."""
 
     lock: threading.RLock = field(default_factory=threading.RLock)
     sandboxes: dict[str, _Sandbox] = field(default_factory=dict)
@@ -73,7 +74,7 @@ class _Book:
 
 
 class StubRuntime:
-    """The server, and what tests may ask it. ``on_create`` gets each new container's id and request."""
+    """The server, with queries for tests. ``on_create`` receives each new container's id and request."""
 
     def __init__(
         self, socket: Path, on_create: Callable[[str, pb.CreateContainerRequest], None] | None = None
@@ -315,7 +316,8 @@ class _Runtime(rpc.RuntimeServiceServicer):
                     reason="Completed" if one.state == pb.CONTAINER_EXITED and not one.exit_code else "",
                     labels=one.config.labels,
                     annotations=one.config.annotations,
-                    # The kubelet deletes this file together with the container: it must be a path of its own.
+                    # The kubelet deletes this file together with the container, so each container needs its
+                    # own path.
                     log_path=f"{one.log_directory}/{one.config.log_path}",
                 )
             )

@@ -1,4 +1,4 @@
-"""Pods and containers of a real container runtime, as a kubelet makes them, without a kubelet."""
+"""Creates pods and containers in a real container runtime as a kubelet would, but without one."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SHARED_MILLI_CPUS = 100
 
 @dataclass(frozen=True, slots=True)
 class Sandbox:
-    """A pod. ``guaranteed``: the kubelet puts it beside the groups of the other classes, not into one."""
+    """A pod. The cgroup of a ``guaranteed`` pod is directly below kubepods, not in one for its class."""
 
     id: str
     config: pb.PodSandboxConfig
@@ -38,7 +38,7 @@ class Attempt:
 
 
 class CriClient:
-    """``image`` is what containers run. Each call ends when the runtime has answered it."""
+    """A synchronous CRI client. All its containers run ``image``."""
 
     def __init__(self, socket: Path, *, image: str) -> None:
         self._target = f"unix:{socket}"
@@ -47,11 +47,11 @@ class CriClient:
         self.connect()
 
     def connect(self) -> None:
-        """Connect anew: an old connection waits out its back-off after a restart of the runtime."""
+        """Open a new channel. After a restart of the runtime, the old one would wait out its backoff."""
         self._runtime = rpc.RuntimeServiceStub(grpc.insecure_channel(self._target, options=CHANNEL_OPTIONS))
 
     def version(self) -> str | None:
-        """Return name and version; ``None`` if the runtime does not answer."""
+        """Return the runtime's name and version, or ``None`` if it does not respond."""
         try:
             found = self._runtime.Version(pb.VersionRequest(), timeout=2)
         except grpc.RpcError:
@@ -71,7 +71,7 @@ class CriClient:
         return Sandbox(made.pod_sandbox_id, config, guaranteed)
 
     def run_container(self, sandbox: Sandbox, name: str, *, cpus: int) -> str:
-        """Create and start a container with so many whole CPUs, or a tenth of one; return its id."""
+        """Create and start a container with ``cpus`` whole CPUs, or 100m for 0. Return its id."""
         pod = sandbox.config.metadata
         config = pb.ContainerConfig(
             metadata=pb.ContainerMetadata(name=name, attempt=self._attempt),
@@ -127,7 +127,7 @@ class CriClient:
         )
 
     def end_pod(self, sandbox: Sandbox) -> None:
-        """End what is left of the pod."""
+        """Stop and remove the pod's sandbox, with any remaining containers."""
         stop = pb.StopPodSandboxRequest(pod_sandbox_id=sandbox.id)
         self._runtime.StopPodSandbox(stop, timeout=LIMIT_SECONDS)
         remove = pb.RemovePodSandboxRequest(pod_sandbox_id=sandbox.id)

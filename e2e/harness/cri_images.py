@@ -9,7 +9,7 @@ from harness.pods import IMAGE
 
 
 class StubImages(rpc.ImageServiceServicer):
-    """Every image is there already."""
+    """Reports every image as present."""
 
     def ListImages(self, request, context):  # noqa: N802
         return pb.ListImagesResponse(images=[_image(IMAGE)])

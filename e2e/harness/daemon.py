@@ -35,7 +35,7 @@ def run_command(*arguments: str) -> str:
 
 
 class Daemon:
-    """One configuration; started, killed and started again at will."""
+    """A daemon process with its configuration file, which tests can start, kill and restart."""
 
     def __init__(
         self,
@@ -57,14 +57,14 @@ class Daemon:
         self.configure(config)
 
     def configure(self, config: Mapping[str, object]) -> None:
-        """Write another configuration; it counts from the next start, or reload, on."""
+        """Write a new configuration, which takes effect at the next start or reload."""
         # Unlike on a real node, the kubelet has no CPU weight above the other programs, so its List can miss
         # the default deadline. ``harness.busy_node`` has a real node's weights, and uses that default.
         document = {"deadline": "1s", **config, "http": {"address": f"{self._host}:{self._port}"}}
         self.config_file.write_text(yaml.safe_dump(document))
 
     def start(self) -> None:
-        # Our own variables, and those of whoever runs the tests, would be taken as settings.
+        # The daemon would read the harness's and the user's NUMAPLACE_ variables as settings.
         env = {key: value for key, value in os.environ.items() if not key.startswith("NUMAPLACE_")}
         env |= self.env
         self._process = Process([*self.command, "run", "--config", str(self.config_file)], self.log, env=env)
@@ -93,7 +93,7 @@ class Daemon:
         return code
 
     def kill_watchdog(self) -> None:
-        """Allow a test to stop the daemon for as long as a busy machine needs."""
+        """Kill the watchdog, so that a test can stop the daemon for as long as a busy machine needs."""
         os.kill(self._watchdog(), signal.SIGKILL)
 
     def _watchdog(self) -> int:
@@ -131,21 +131,21 @@ class Daemon:
 
     @property
     def readiness(self) -> tuple[int, str]:
-        """The status of /readyz, and what it says; 0 while the daemon has no pages."""
+        """The status and text of /readyz. The status is 0 while the daemon does not respond."""
         return self._get("/readyz")
 
     def decisions(self, pod: str) -> list[dict[str, Any]]:
-        """Return the log's decisions for a pod, by its full name; a line is written after the answer."""
+        """Return the logged decisions for a pod, by its full name. Each is logged after the response."""
         lines = self.log.read_text().splitlines(keepends=True)
         events = [json.loads(line) for line in lines if line.startswith("{") and line.endswith("\n")]
         return [one for one in events if one["event"] == "decision" and one["pod"] == f"default/{pod}"]
 
     def metrics(self) -> str:
-        """Return the metrics page; empty while it is not there."""
+        """Return the text of /metrics, or an empty string if the daemon does not respond."""
         return self._get("/metrics")[1]
 
     def page(self, path: str) -> Any:
-        """Return a JSON page's value."""
+        """Return the parsed JSON response of an endpoint."""
         status, text = self._get(path)
         assert status == 200, (path, status, text)
         return json.loads(text)

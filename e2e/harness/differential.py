@@ -1,4 +1,4 @@
-"""One scenario through the kubelet's own managers and through numaplace's: where do they disagree?"""
+"""Runs scenarios through the kubelet's real managers and through numaplace's ports, and compares them."""
 
 from __future__ import annotations
 
@@ -49,20 +49,20 @@ def simulated(scenario: Mapping[str, Any], *, preference: Preference) -> Outcome
 
 
 def disagreements(kubelet: Outcome, numaplace: Outcome) -> list[str]:
-    """Return where the outcomes differ. Messages are each program's own words: they are not compared."""
+    """Return the differences between the outcomes, except messages, which each program words itself."""
     return [one for one in differences(kubelet, numaplace) if ": message: " not in one]
 
 
 def preference_of(seed: int) -> Preference:
-    """Return how the seed's plugins answer: every fourth scenario has plugins without preference."""
+    """Return the plugins' preference for a seed. In every fourth scenario they have none."""
     return "none" if seed % 4 == 0 else "lowest"
 
 
 @dataclass(slots=True)
 class Tally:
-    """What was compared: scenarios, pods by the kubelet's reason, and seconds spent on each side.
+    """Counts of the compared scenarios, of pods by the kubelet's reason, and of each side's seconds.
 
-    ``by_chance`` are scenarios in which the kubelet agrees in some of its runs only.
+    ``by_chance`` counts the scenarios in which only some of the kubelet's runs agree with numaplace.
     """
 
     scenarios: int = 0
@@ -125,8 +125,8 @@ def _is_possible(
 ) -> bool:
     """Return whether the kubelet itself comes to numaplace's outcome in another run.
 
-    A refused pod does not show what chance gave to its first containers, but what they left decides on the
-    next ones. So a difference counts if the kubelet never does the same.
+    A rejected pod's outcome does not show which devices its first containers got at random, but that choice
+    affects the next allocations. So a difference counts only if no run of the kubelet agrees.
     """
     return any(
         not disagreements(process.run(scenario, preference=preference), mine) for _ in range(_MOST_RERUNS)
@@ -151,7 +151,8 @@ def shrunk(process: ConformanceProcess, scenario: Scenario, *, preference: Prefe
 def public_cases(folder: Path) -> dict[str, Scenario]:
     """Return the scenarios of case files (tests/cases/scenarios) that are about a stock kubelet, by name.
 
-    Left out is what a kubelet cannot be told: a strategy, and anonymous initial allocations.
+    Scenarios with a strategy or with anonymous initial allocations are left out, because a kubelet cannot be
+    given those.
     """
     found: dict[str, Scenario] = {}
     for file in sorted(folder.glob("*.yaml")):

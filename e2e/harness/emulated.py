@@ -20,7 +20,7 @@ LIMIT_SECONDS = 60.0
 
 
 class EmulatedKubelet:
-    """The emulator's calls, made from another thread than its loop's."""
+    """Synchronous wrappers of the emulator's methods, for threads other than its event loop's."""
 
     def __init__(self, emulator: KubeletEmulator, loop: asyncio.AbstractEventLoop) -> None:
         self._emulator = emulator
@@ -58,7 +58,7 @@ class EmulatedKubelet:
         self._run(self._emulator.remove(pod))
 
     def restart(self) -> None:
-        """Stop and start it; what pods have stays."""
+        """Restart the kubelet. Pods keep their resources."""
         self._run(self._emulator.restart())
 
     def _run(self, work: Coroutine[Any, Any, T]) -> T:

@@ -1,4 +1,4 @@
-"""A simulated node with cards and, when asked, numaplace's daemon on it."""
+"""A simulated node with NICs and GPUs, on which tests can run numaplace's daemon."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class EquippedNode:
     ) -> dict[str, object]:
         """Return a daemon configuration for all cards of this node; it steers if ``steering`` is given.
 
-        Without ``pods_api`` what pods request is known from the API server alone, if there is one.
+        Without ``pods_api``, the daemon knows the pods' requests only from the API server, if there is one.
         """
         kubelet, root = self.node.kubelet, self.hardware.root
         return {
@@ -60,7 +60,7 @@ class EquippedNode:
             "steering": {"mode": "off"}
             if steering is None
             else {"mode": "auto", "trustRequests": True, **steering},
-            # What has gone is known by the next List only.
+            # The daemon notices a deleted pod only in the next List.
             **({} if steering is None else {"pollInterval": "500ms"}),
             "host": {
                 "sysfs": str(root / "sys"),
@@ -84,9 +84,10 @@ class EquippedNode:
         settings: Mapping[str, object] | None = None,
         wait: bool = True,
     ) -> Iterator[Daemon]:
-        """Run a daemon until the block ends; then only pods of ``keep`` are left, and no free devices.
+        """Run a daemon until the block ends, and then delete all pods except ``keep``.
 
-        ``settings`` are further keys of its configuration. ``wait``: until the kubelet has all devices.
+        ``settings`` are further keys of its configuration. With ``wait``, the block starts when the kubelet
+        has all devices. After the block, the kubelet has no allocatable devices left.
         """
         folder = self.node.folder / f"daemon{next(self._numbers)}"
         config = self.configuration(
@@ -125,7 +126,7 @@ class EquippedNode:
 
     @contextlib.contextmanager
     def alone(self) -> Iterator[None]:
-        """Give the kubelet the same devices by plugins without any preference; at the end no pod is left."""
+        """Serve the same devices without numaplace, by plugins with no preference. Then delete all pods."""
         plugins = [
             SmallPlugin(
                 self.node.kubelet.device_plugins, resource, {one: (node,) for one, node in devices.items()}
@@ -175,7 +176,7 @@ class EquippedNode:
         )
 
     def wait_withheld(self, daemon: Daemon, expected: Mapping[str, frozenset[int]]) -> None:
-        """Wait until the kubelet sees just the free devices on these NUMA nodes without topology.
+        """Wait until exactly the free devices on these NUMA nodes have no topology at the kubelet.
 
         A device that a pod had keeps its topology until the daemon knows that it is free again.
         """

@@ -1,4 +1,4 @@
-"""What tests do with pods on any backend: place them, read where they landed."""
+"""Runs pods on any ``Backend``, waits for them, and reads their placement."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from harness.pods import Pod
 from harness.waiters import LIMIT_SECONDS, until
 
 if TYPE_CHECKING:
-    # For the protocol alone: other backends than the simulated node need none of its modules.
+    # Imported only for typing: the other backends do not need the simulated node's modules.
     from harness.backend import Backend
 
 
 class PodRejectedError(AssertionError):
-    """The kubelet refused a pod that had to run."""
+    """The kubelet rejected a pod that was expected to run."""
 
 
 def started(backend: Backend, pod: Pod) -> bool:
-    """Return whether all lasting containers run; ``PodRejectedError`` if the kubelet refused the pod."""
+    """Return whether all app containers and sidecars run. Raises ``PodRejectedError`` on a rejection."""
     if set(pod.lasting_containers) <= backend.running(pod.name):
         return True
     if refusal := backend.rejected(pod.name):
@@ -54,7 +54,7 @@ def wait_for(backend: Backend, pods: Iterable[Pod], *, limit_seconds: float) -> 
 
 
 def wait_settled(backend: Backend, pods: Iterable[Pod]) -> tuple[Pod, ...]:
-    """Wait until each pod runs or was refused; return the refused ones."""
+    """Wait until each pod runs or is rejected, and return the rejected pods."""
     all_pods = tuple(pods)
     for pod in all_pods:
         until(
@@ -69,7 +69,7 @@ def wait_settled(backend: Backend, pods: Iterable[Pod]) -> tuple[Pod, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """Where the devices of pods are, by the hardware's truth (device id -> NUMA node), at one time."""
+    """A snapshot of the pods' devices and CPUs. ``node_of`` has each device's real NUMA node."""
 
     devices: Mapping[str, Mapping[str, frozenset[str]]]
     node_of: Mapping[str, int]
@@ -79,7 +79,7 @@ class Placement:
         return self.devices[pod].get(resource, frozenset())
 
     def nodes(self, pod: str, *resources: str) -> frozenset[int]:
-        """The NUMA nodes of a pod's devices of these resources (of all, without any)."""
+        """Return the NUMA nodes of a pod's devices of these resources, by default of all."""
         held = self.devices[pod]
         return frozenset(self.node_of[device] for name in resources or held for device in held.get(name, ()))
 
@@ -92,7 +92,7 @@ class Placement:
         return counts
 
     def node_sequence(self, pods: Iterable[Pod], resource: str) -> list[tuple[int, ...]]:
-        """The NUMA nodes of each pod in turn, ascending, for the eye."""
+        """Return the sorted NUMA nodes of each pod's devices, for the printed report."""
         return [tuple(sorted(self.nodes(pod.name, resource))) for pod in pods]
 
 

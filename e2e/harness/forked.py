@@ -1,4 +1,4 @@
-"""A daemon that starts without its imports, which take most of the time: a server imports once, and forks."""
+"""A daemon that starts quickly. Imports take most of a start, so a server does them once and forks."""
 
 from __future__ import annotations
 

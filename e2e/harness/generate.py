@@ -22,7 +22,7 @@ _MAX_STEPS = 14
 def generate_scenario(seed: int, *, uncore_caches: bool = False) -> Scenario:
     """Return the scenario of a seed.
 
-    ``uncore_caches`` also draws machines with ``cpuTopology.uncoreCaches``, which is not in the contract.
+    With ``uncore_caches``, machines may have ``cpuTopology.uncoreCaches``.
     """
     rng = random.Random(seed)
     machine = make_machine(rng, uncore_caches=uncore_caches)
@@ -65,7 +65,7 @@ def make_kubelet(rng: random.Random, machine: Machine, *, policies: dict[str, in
         "memoryManagerPolicy": _pick(rng, {"None": 2, "Static": 3}) if machine.memory_nodes else "None",
     }
     options: dict[str, str] = {}
-    # The kubelet takes a distance's column for a NUMA node id, and panics where ids are sparse.
+    # The kubelet uses a column of the distance table as a NUMA node id, and panics if ids are sparse.
     if machine.dense and rng.random() < 0.35:
         options["prefer-closest-numa-nodes"] = rng.choice(["true", "true", "false"])
     if rng.random() < 0.15:
@@ -85,7 +85,7 @@ def make_kubelet(rng: random.Random, machine: Machine, *, policies: dict[str, in
 
 
 def _reservation(rng: random.Random, machine: Machine, *, static: bool) -> Scenario:
-    """Draw what the node reserves, in amounts and percent; ``reservedMemory`` has to add up to just that."""
+    """Draw the node's reservations and eviction threshold. ``reservedMemory`` must equal their sum."""
     system, kube = (rng.choice([0, 64, 100]) for _ in range(2))
     percent = rng.choice([1, 2, 2.5])
     threshold = rng.choice([None, "50Mi", f"{percent}%"])
@@ -114,7 +114,7 @@ def _float32(value: float) -> float:
 
 
 def _cpu_options(rng: random.Random, machine: Machine, *, policy: str) -> dict[str, str]:
-    """Draw options that go together (``NewStaticPolicyOptions``, ``ValidateStaticPolicyOptions``)."""
+    """Draw compatible options (``NewStaticPolicyOptions``, ``ValidateStaticPolicyOptions``)."""
     wanted = {
         name
         for name in (

@@ -14,7 +14,7 @@ RESOURCES = ("example.com/gpu", "example.com/vf", "example.com/any")
 
 @dataclass
 class Machine:
-    """A machine as a scenario's ``node`` section, and what the pods' maker needs to know of it."""
+    """A machine: ``spec`` is a scenario's ``node`` section, and the other fields serve ``PodMaker``."""
 
     ids: list[int]
     spec: Scenario = field(default_factory=dict)
@@ -78,9 +78,11 @@ def make_even_machine(rng: random.Random) -> Machine:
 
 
 def _add_cpus(rng: random.Random, machine: Machine) -> None:
-    """Number the CPUs as firmware does: siblings side by side or a half apart, nodes in turn or not.
+    """Add CPUs, numbered in one of the ways that firmware uses.
 
-    Some machines have cores of one thread beside others, or CPUs that are offline.
+    A core's threads have adjacent ids, or ids that differ by the number of cores. Consecutive cores fill one
+    NUMA node after another, or alternate between them. Some machines mix single-thread cores with others, or
+    have offline CPUs.
     """
     machine.threads = rng.choices([1, 2, 4], [4, 6, 1])[0]
     usual = rng.randint(2, 6)

@@ -9,7 +9,8 @@ from harness.generate_node import Machine
 
 Scenario = dict[str, Any]
 
-# How many resources of a pod may have hints over this many NUMA nodes: (2^nodes - 1)^resources stays small.
+# By the number of NUMA nodes, how many of a pod's resources may have hints. This keeps the number of
+# combinations, (2^nodes - 1)^resources, small.
 MAX_HINTED = {1: 6, 2: 6, 3: 5, 4: 4, 5: 3, 6: 2, 7: 2, 8: 2}
 
 
@@ -21,7 +22,7 @@ class PodMaker:
         self._machine = machine
         self._most_hinted = 6 if single_numa else MAX_HINTED[len(machine.ids)]
         most_cpus = max(len(cpus) for cpus in machine.cpus.values())
-        # Up to a node and a half: most pods fit a node, some need two.
+        # Up to one and a half NUMA nodes: most pods fit on one, and some need two.
         self._cpu_sizes = range(1, max(2, most_cpus * 3 // 2) + 1)
         self._memory_mib = max(256, max(machine.memory_mib.values()))
 
@@ -72,7 +73,7 @@ class PodMaker:
             return container | amounts
         memory = max(64, rng.choice([1, 2, 4, 6, 9, 12]) * self._memory_mib // 8 // share // 64 * 64)
         if kind == "burstable":
-            # Shared CPUs fill the node, too: some pods ask for most of it.
+            # Shared CPUs fill the node too, so some pods request most of them.
             milli = rng.choice([100, 500, 1000, 1000 * self._cpu_sizes[-1]])
             requests = {"cpu": f"{milli}m", "memory": f"{memory // 2}Mi"}
             return container | {
@@ -86,7 +87,7 @@ class PodMaker:
         if kind == "fractional":
             return f"{rng.choice([500, 1500, 2500])}m"
         size = max(1, rng.choice(self._cpu_sizes) // share)
-        # Whole cores most of the time, or full-pcpus-only would refuse nearly every pod.
+        # Mostly whole cores, or full-pcpus-only would reject nearly every pod.
         return max(threads, size // threads * threads) if rng.random() < 0.7 else size
 
     def _amount(self, resource: str) -> int | str:

@@ -1,4 +1,4 @@
-"""Cases for steering made from a seed: a partly full node, the requests that may arrive, what is wanted."""
+"""Generates steering cases from a seed: a partly filled node, the requests that may arrive, and settings."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ _MIB = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class SteeringCase:
-    """``scenario`` ends in the state that is decided on. ``requests`` is empty if none is known.
+    """One case. Steering decides on the state after the last step of ``scenario``.
 
-    ``tried`` are the requests whose outcomes are compared; ``steerable`` the resources whose topology is
-    ours.
+    ``requests`` are those that steering knows of, and may be empty. ``tried`` are the requests whose outcomes
+    are compared. ``steerable`` are the resources whose topology numaplace publishes.
     """
 
     scenario: Scenario

@@ -1,4 +1,4 @@
-"""The cards of the simulated node, as sysfs, procfs and devfs show them, and where they truly are.
+"""The simulated node's cards: their files in sysfs, procfs and /dev, and their real NUMA nodes.
 
 Each NUMA node has a dual-port NIC, whose VFs' PCI addresses interleave (an Intel X710's do), and
 GPUs of two vendors. The second port's VFs are bound to vfio-pci.
@@ -34,10 +34,10 @@ SOURCES: Mapping[str, Mapping[str, object]] = {
 
 @dataclass(frozen=True, slots=True)
 class Hardware:
-    """The cards under ``root``: the NUMA node of each device id, per resource; the port of each VF.
+    """The cards under ``root``. ``devices`` has each device's NUMA node by resource and id.
 
-    ``sources`` are the daemon's settings for finding them, per resource. ``root_port_of`` has the PCI path
-    of each device up to its root port, on the layout of a real server.
+    ``port_of`` has the port of each VF. ``sources`` are the daemon's settings for finding the devices of each
+    resource. On the layout of a real server, ``root_port_of`` has each device's PCI path up to its root port.
     """
 
     root: Path
@@ -100,7 +100,7 @@ def install(root: Path, topology: SimulatedTopology, *, vfs_per_port: int = VFS_
 
 
 def declare(root: Path, topology: SimulatedTopology, *, devices: Mapping[str, Mapping[str, int]]) -> Hardware:
-    """Declare devices (resource -> id -> NUMA node) in files under ``root``; no cards are there then."""
+    """Write files of declared devices (resource -> id -> NUMA node) under ``root``, instead of cards."""
     (root / "dev").mkdir(exist_ok=True)
     hardware = Hardware(
         root,
@@ -114,7 +114,7 @@ def declare(root: Path, topology: SimulatedTopology, *, devices: Mapping[str, Ma
 
 
 def set_unhealthy(hardware: Hardware, resource: str, ids: frozenset[str]) -> None:
-    """Have just these of a resource's declared devices unhealthy."""
+    """Mark exactly these declared devices of the resource as unhealthy."""
     entries = [
         {"id": id_, "numaNode": node, "healthy": id_ not in ids}
         for id_, node in hardware.devices[resource].items()

@@ -12,7 +12,7 @@ from pathlib import Path
 
 
 def one_program_image(name: str, program: Path, *, entrypoint: tuple[str, ...]) -> bytes:
-    """Return the archive. The program lies at the root, named as the first word of ``entrypoint`` says."""
+    """Return the archive. The program's path in the image is the first word of ``entrypoint``."""
     layer = _tar({entrypoint[0].removeprefix("/"): program.read_bytes()})
     config = {
         "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],

@@ -1,10 +1,10 @@
 """A real kubelet without an API server, on a simulated node.
 
-It runs in a mount namespace of its own, in which made-up folders lie over the machine's: the NUMA
-topology, the memory, kernel tunables (which a kubelet sets), and ``/var/lib`` and ``/var/log`` (in
-which it writes). The rest of the machine is read-only there: a kubelet is root, and deletes and
-creates what its configuration and its runtime make it believe is its own. Its sockets are visible
-outside, in the scratch folder. The namespace goes with the kubelet, and with it every mount.
+It runs in its own mount namespace, in which simulated files are mounted over the machine's: the NUMA
+topology, the memory, the kernel tunables that a kubelet sets, and ``/var/lib`` and ``/var/log``, where it
+writes. The rest of the machine is read-only there, because a kubelet runs as root, and creates and deletes
+any file that its configuration and runtime suggest is its own. Its sockets are visible from outside, in the
+scratch directory. The namespace and all its mounts disappear when the kubelet exits.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _HOSTS = f"127.0.0.1 localhost {NODE_NAME}\n"
 Each DNS query that the machine's name server drops would stop all admissions for five seconds.
 """
 
-# Arguments: the scratch folder, pairs of source and target up to "--", then the command.
+# Arguments: the scratch directory, pairs of source and target up to "--", then the command.
 _MOUNT_AND_EXEC = """
 set -e
 mount --bind "$1" "$1"
@@ -88,7 +88,7 @@ class KubeletOptions:
 
 
 class Kubelet:
-    """One kubelet. ``folder`` holds all that it reads and writes; it may be started again and again."""
+    """A kubelet that can be restarted. ``folder`` holds all files that it reads and writes."""
 
     def __init__(
         self,
@@ -181,8 +181,8 @@ class Kubelet:
         ]
 
     def start(self) -> None:
-        """Start it and wait until it takes registrations and answers PodResources."""
-        # The binary may lie in a folder that a mount hides.
+        """Start the kubelet, and wait until it accepts registrations and serves PodResources."""
+        # The binary may be in a directory that one of the mounts hides.
         binary = self._folder / "kubelet"
         binary.touch()
         mounts = [(self._binary, str(binary)), *self._mounts()]
@@ -220,13 +220,13 @@ class Kubelet:
         return _accepts(self.registration_socket)
 
     def stop(self) -> None:
-        """End it (SIGTERM); pods stay."""
+        """Stop the kubelet with SIGTERM. Pods keep running."""
         if self._process is not None:
             self._process.stop()
             self._process = None
 
     def kill(self) -> None:
-        """End it (SIGKILL); pods stay."""
+        """Kill the kubelet with SIGKILL. Pods keep running."""
         if self._process is not None:
             self._process.kill()
             self._process = None
@@ -239,18 +239,18 @@ class Kubelet:
         self._binary = binary
 
     def pods(self) -> dict[str, dict[str, object]]:
-        """Return pod name -> status, as the kubelet's own /pods page says."""
+        """Return pod name -> status, from the kubelet's /pods endpoint."""
         return {item["metadata"]["name"]: item.get("status", {}) for item in self.pod_objects()}
 
     def pod_objects(self) -> list[dict[str, Any]]:
-        """Return the pods of the kubelet's own /pods page, whole."""
+        """Return the whole Pod objects from the kubelet's /pods endpoint."""
         return json.loads(self._page("pods")).get("items") or []
 
     def configz(self) -> dict[str, Any]:
         return json.loads(self._page("configz"))["kubeletconfig"]
 
     def metrics(self) -> str:
-        """Return the kubelet's own metrics page."""
+        """Return the text of the kubelet's /metrics endpoint."""
         return self._page("metrics").decode()
 
     def _page(self, name: str) -> bytes:
@@ -292,7 +292,7 @@ def kubelet_minor(binary: Path) -> int:
 
 
 def kubelet_page(address: str, name: str) -> bytes:
-    """Return a page of the kubelet at ``host:port``; ``OSError`` if it is away."""
+    """Get an endpoint of the kubelet at ``host:port``. Raises ``OSError`` if it is unavailable."""
     with urllib.request.urlopen(f"https://{address}/{name}", timeout=5, context=_UNVERIFIED) as reply:
         page: bytes = reply.read()
         return page

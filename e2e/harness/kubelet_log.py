@@ -1,6 +1,6 @@
-"""What only the kubelet's log says: how it admitted a container, and what came when after its start.
+"""Reads facts that only the kubelet's log has: how it admitted a container, and the timing of its start.
 
-Read at verbosity 4.
+The kubelet must log at verbosity 4.
 """
 
 from __future__ import annotations
@@ -52,9 +52,10 @@ _ARRIVAL = re.compile(_STAMP + r'"SyncLoop ADD" source="\w+" pods=\[(?P<what>.*)
 
 @dataclass(frozen=True, slots=True)
 class KubeletStart:
-    """The first seconds of a kubelet, from when it began to take registrations.
+    """Times in seconds after a kubelet started its registration server.
 
-    ``devices``: when it had healthy ones of a resource. ``pods``: when it began to admit a pod.
+    ``devices`` has the time of each resource's first healthy devices, and ``pods`` the time at which each
+    pod's admission began.
     """
 
     devices: Mapping[str, float]

@@ -1,4 +1,4 @@
-"""Which pods a kubelet that has just started can run, with numaplace and without."""
+"""Measures how soon a restarted kubelet has its devices again, with and without numaplace."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from harness.kubelet_log import KubeletStart, last_start
 
 DIRECT_RESTARTS = 5
 LATE = 3.0
-"""Times the median without numaplace; the machine may pause for a moment."""
+"""The allowed multiple of the median without numaplace. It is generous, since the machine may stall."""
 
 
 class Site(Protocol):
@@ -27,7 +27,7 @@ class Site(Protocol):
 
 @contextlib.contextmanager
 def seen_start(site: Site) -> Iterator[list[KubeletStart]]:
-    """Yield a list that has the kubelet's last start in the block at its end."""
+    """Yield a list, to which the kubelet's last start within the block is appended afterwards."""
     log: Path = site.node.kubelet.log
     offset = log.stat().st_size
     found: list[KubeletStart] = []
@@ -52,7 +52,7 @@ def devices_after_start(site: Site, *, restarts: int = DIRECT_RESTARTS) -> dict[
 def assert_as_soon(relayed: Mapping[str, Sequence[float]], direct: Mapping[str, Sequence[float]]) -> None:
     """Fail if a kubelet that starts gets a resource's devices clearly later than without numaplace.
 
-    Single pods cannot tell: one that comes within these milliseconds may be refused in either case.
+    Single pods cannot show this: one that arrives within these milliseconds may be rejected either way.
     """
     for resource, moments in relayed.items():
         seconds, alone = statistics.median(moments), statistics.median(direct[resource])

@@ -1,4 +1,4 @@
-"""Many pods at a time: handed over in a fixed order, until each runs or is refused; and where they are."""
+"""Creates many pods in a fixed order, waits until each runs or is rejected, and reads their placement."""
 
 from __future__ import annotations
 
@@ -17,9 +17,10 @@ SETTLE_SECONDS = 240.0
 
 @dataclass(frozen=True, slots=True)
 class Landing:
-    """What became of a pod: the kubelet's reason if it was refused, else the NUMA nodes of what it holds.
+    """A pod's outcome: the kubelet's reason for rejecting it, or the NUMA nodes of its resources.
 
-    Devices by the hardware's truth, whatever topology was published; CPUs and memory by PodResources.
+    Devices count with their real NUMA nodes, whatever topology was published. CPUs and memory are taken from
+    PodResources.
     """
 
     refusal: str = ""
@@ -42,7 +43,7 @@ class Landing:
 
 
 def land(site: EquippedNode, pods: Sequence[Pod], *, limit_seconds: float = SETTLE_SECONDS) -> list[Landing]:
-    """Create the pods at once, in this order; return what became of each."""
+    """Create the pods at once, in this order, and return the outcome of each."""
     for pod in pods:
         site.node.create(pod)
     settle(site, pods, limit_seconds=limit_seconds)
@@ -50,7 +51,7 @@ def land(site: EquippedNode, pods: Sequence[Pod], *, limit_seconds: float = SETT
 
 
 def settle(site: EquippedNode, pods: Iterable[Pod], *, limit_seconds: float = SETTLE_SECONDS) -> None:
-    """Wait until each of the pods runs or was refused."""
+    """Wait until each of the pods runs or is rejected."""
     wanted = {pod.name: set(pod.lasting_containers) for pod in pods}
 
     def unsettled() -> list[str]:
@@ -85,7 +86,7 @@ def vanish(site: EquippedNode, pods: Iterable[Pod], *, limit_seconds: float = SE
 
 
 def landings(site: EquippedNode, pods: Iterable[Pod]) -> list[Landing]:
-    """Return what became of each pod."""
+    """Return the outcome of each pod."""
     refused = site.node.all_rejected()
     held = site.node.held()
     node_of_cpu = site.node.topology.node_of_cpu()
@@ -113,7 +114,7 @@ def landings(site: EquippedNode, pods: Iterable[Pod]) -> list[Landing]:
 
 
 def refused_only(steered: Sequence[Landing], stock: Sequence[Landing]) -> list[int]:
-    """Return the positions of the pods that are refused in one run and admitted in the other."""
+    """Return the indexes of the pods that are rejected in ``steered`` but admitted in ``stock``."""
     pairs = enumerate(zip(steered, stock, strict=True))
     return [number for number, (one, other) in pairs if other.admitted and not one.admitted]
 

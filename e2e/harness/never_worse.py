@@ -1,11 +1,12 @@
-"""Steering through the kubelet's own managers: what is withheld must not harm any request.
+"""Checks with the kubelet's real managers that withheld topology harms no request.
 
-A case's pods are admitted by the Go managers; what PodResources would show of them is read as the daemon
-reads it, and ``choose`` decides. Then the same managers are asked for every request twice, with all topology
-and with the shaped device lists. The predictions of both outcomes are compared with them as well.
+The Go managers admit a case's pods. Their state is converted to what PodResources would report, and
+``choose`` decides on that, as in the daemon. Then the same managers admit every request twice: with all
+topology, and with the decided topology withheld. numaplace's predictions are compared with both outcomes.
 
-PodResources does not list init containers, and what one of them had and no later container took over stays
-taken until the pod ends. Nobody can predict what nobody shows: such cases are counted apart.
+PodResources does not list init containers, and their resources that no later container reuses stay allocated
+until the pod terminates. numaplace cannot predict from allocations that it cannot see, so such cases are
+counted separately.
 """
 
 from __future__ import annotations
@@ -46,15 +47,17 @@ _TRIED = "tried"
 
 
 NO_ROOM = "OutOf"
-"""The node as a whole has not enough: the kubelet's reason goes on with the resource."""
+"""The prefix of the kubelet's reason, such as OutOfcpu, when the whole node lacks a resource."""
 
 
 @dataclass(slots=True)
 class SteeringTally:
-    """What was compared. ``reasons`` counts why resources stayed exposed, ``failures`` holds one text each.
+    """Counts of the compared cases.
 
-    ``hidden`` are the cases in which PodResources does not show all that is taken, ``hidden_worse`` those of
-    them in which a request came off worse for it.
+    ``reasons`` counts the reasons for not withholding topology, and ``failures`` has a text for each failure.
+
+    ``hidden`` counts the cases in which PodResources does not show all allocations, and ``hidden_worse``
+    those among them in which a request was harmed.
     """
 
     cases: int = 0
@@ -134,11 +137,11 @@ def _shrunk(process: ConformanceProcess, case: SteeringCase) -> Scenario:
 
 
 class _RefusedScenarioError(Exception):
-    """The kubelet does not start with this scenario, or one of its steps makes no sense."""
+    """The kubelet does not start with this scenario, or one of its steps is invalid."""
 
 
 class _Trial:
-    """One case: the node as the kubelet has it, the decision, and the requests with and without it."""
+    """One case: the kubelet's state, the decision, and each request's outcome with and without it."""
 
     def __init__(self, process: ConformanceProcess, case: SteeringCase) -> None:
         self.requests = self.moved = self.worse = 0
@@ -172,7 +175,7 @@ class _Trial:
         return outcome
 
     def _shown(self) -> dict[str, int]:
-        """Return what PodResources shows as taken, by resource; a device of two NUMA nodes counts twice."""
+        """Return the allocated amounts that PodResources shows. A device of two NUMA nodes counts twice."""
         shown: Counter[str] = Counter()
         for pod in self._snapshot.pods:
             for container in pod.containers:
@@ -187,7 +190,7 @@ class _Trial:
         return choose(self._node, states, self._case.requests, settings=self._case.settings)
 
     def problems(self, decision: SteeringDecision) -> Iterator[str]:
-        """Say where the rule or a prediction is wrong."""
+        """Yield a text for each harmed request and each wrong prediction."""
         units = [unit for request in self._case.tried for unit in request.units(self._node.scope)]
         units = list(dict.fromkeys(unit for unit in units if unit.containers))
         if not self._is_told or not units:
@@ -201,7 +204,7 @@ class _Trial:
         for number, unit in enumerate(units):
             stock = self._seen(outcomes[number])
             if stock.prediction.reason.startswith(NO_ROOM):
-                # No scheduler sends it here, and the kubelet refuses it wherever its NUMA node would be.
+                # No scheduler would send the pod here, and the kubelet rejects it on any NUMA node.
                 continue
             yield from self._wrong(unit, stock, {})
             if steers:
@@ -211,10 +214,11 @@ class _Trial:
 
     @property
     def _is_told(self) -> bool:
-        """Whether PodResources tells enough.
+        """Whether PodResources shows enough of the state for an exact prediction.
 
-        It does not tell how memory is split, by which best-effort may go, and not that the memory manager
-        has forgotten which NUMA nodes are in one group: it does when it takes back what a refused pod had.
+        It does not if memory spans a group of NUMA nodes, in two cases. PodResources omits how the memory is
+        split, on which best-effort may depend. It also does not show that the memory manager has forgotten a
+        group, which happens when it releases the memory of a rejected pod.
         """
         if isinstance(self._state, StateUnknown):
             return False
@@ -229,7 +233,7 @@ class _Trial:
             yield {"withhold": {"resource": resource, "ids": hidden}}
 
     def _wrong(self, unit: Request, seen: _Seen, withheld: Withheld) -> Iterator[str]:
-        """Say where the prediction is not what the kubelet did."""
+        """Yield a text for each difference between the prediction and the kubelet's outcome."""
         assert isinstance(self._state, ManagersState)
         told = predict(self._node, self._state, unit, withheld=withheld)
         got = seen.prediction
@@ -342,7 +346,7 @@ def _attempts(units: Sequence[Request], number: int) -> list[Scenario]:
 
 
 def _taken(outcome: Outcome) -> dict[str, int]:
-    """Return what the managers have given away, by resource."""
+    """Return the amounts that the managers have allocated, by resource."""
     taken: Counter[str] = Counter()
     for node in outcome["node"]:
         taken.update(node["allocated"])
@@ -361,7 +365,7 @@ def _hardware(parsed: ParsedScenario) -> dict[ResourceName, dict[DeviceId, Devic
 
 
 def _init_containers(steps: Sequence[Scenario]) -> dict[str, frozenset[str]]:
-    """Return the names of each pod's init containers that are no sidecars: PodResources hides them."""
+    """Return the names of each pod's init containers, without sidecars. PodResources omits them."""
     return {
         step["create"]["name"]: frozenset(
             one["name"]

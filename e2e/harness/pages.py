@@ -1,4 +1,4 @@
-"""The daemon's HTTP pages, wherever the daemon is."""
+"""Reads a daemon's HTTP endpoints and parses its metrics."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _LABEL = re.compile(r'(\w+)="([^"]*)"')
 
 
 def get_page(url: str, *, limit_seconds: float) -> tuple[int, str]:
-    """Return a page's status and text; (0, "") while nobody answers."""
+    """Return the response's status and text, or (0, "") if the server does not respond."""
     try:
         with urllib.request.urlopen(url, timeout=limit_seconds) as reply:
             return reply.status, reply.read().decode()

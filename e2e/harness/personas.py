@@ -1,4 +1,4 @@
-"""Six scripted device plugins (tests/personas) as processes, behind numaplace's relay."""
+"""The six fake vendor plugins of tests/personas as processes, behind numaplace's relay."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _TESTS = Path(__file__).resolve().parents[2] / "tests"
 
 
 class PersonaProcess:
-    """A vendor's plugin as a process; ``keep`` starts it again when it has ended, as its DaemonSet would."""
+    """A fake vendor plugin as a process. ``keep`` restarts it if it has exited, as a kubelet would."""
 
     def __init__(self, vendor: Vendor, directory: Path, folder: Path) -> None:
         self._devices = folder / f"{vendor.name}.json"
@@ -81,7 +81,7 @@ class PersonaProcess:
 
 @dataclass
 class PersonaSite:
-    """A real kubelet, numaplace, and the personas."""
+    """A real kubelet, numaplace, and the fake vendor plugins."""
 
     node: SimulatedNode
     hardware: Hardware
@@ -90,7 +90,7 @@ class PersonaSite:
     personas: dict[str, PersonaProcess] = field(default_factory=dict)
 
     def wait_attached(self, *, times: int = 1) -> None:
-        """Wait until the daemon's log has so many registrations of each resource, and they hold."""
+        """Wait until the daemon has registered each resource ``times`` times, and is attached to all."""
 
         def attached() -> bool:
             log, metrics = self.daemon.log.read_text().splitlines(), self.daemon.metrics()
@@ -103,7 +103,10 @@ class PersonaSite:
         until(attached, "numaplace to attach", detail=self.daemon.tail)
 
     def counts(self) -> dict[str, int]:
-        """Healthy devices at the kubelet; none while it does not answer. Personas that ended are started."""
+        """Restart plugins that have exited, and count the kubelet's healthy devices by resource.
+
+        The result is empty while the kubelet does not respond.
+        """
         for one in self.personas.values():
             one.keep()
         try:
@@ -124,12 +127,12 @@ class PersonaSite:
         )
 
     def wait_back(self, exits: Mapping[str, int]) -> None:
-        """Wait until these personas have exited more often than that, and the relay is connected to all."""
+        """Wait until each plugin's exits exceed its count in ``exits``, and the relay serves all again."""
 
         def back() -> bool:
             for persona in self.personas.values():
                 persona.keep()
-            # Devices alone say nothing: they stay as they are in the grace.
+            # Device counts prove nothing, because they stay unchanged during the grace period.
             states = {resource["state"] for resource in self.daemon.page("/relay")["resources"]}
             return states == {"serving"} and all(
                 len(self.personas[name].exits) > exits[name] for name in exits
@@ -138,7 +141,7 @@ class PersonaSite:
         until(back, f"{', '.join(exits)} to have exited and be back", detail=self.daemon.tail)
 
     def outcome(self, pod: Pod, *, limit_seconds: float = 40) -> Rejected | None:
-        """Wait until the pod runs (None) or is refused."""
+        """Wait until the pod runs or is rejected. Return the rejection, or None if it runs."""
         wanted = set(pod.lasting_containers)
 
         def settled() -> bool:
@@ -146,7 +149,7 @@ class PersonaSite:
                 one.keep()
             try:
                 return wanted <= self.node.running(pod.name) or self.node.rejected(pod.name) is not None
-            except OSError:  # The kubelet is away.
+            except OSError:  # The kubelet is unavailable.
                 return False
 
         until(settled, f"pod {pod.name} to run or to be refused", limit_seconds=limit_seconds,
@@ -154,7 +157,7 @@ class PersonaSite:
         return None if wanted <= self.node.running(pod.name) else self.node.rejected(pod.name)
 
     def nodes_of(self, pod: Pod, vendor: Vendor) -> set[int]:
-        """The NUMA nodes of the pod's devices of a vendor that knows where its devices are."""
+        """Return the NUMA nodes of the pod's devices, for a vendor whose plugin publishes topology."""
         where = {one.id: one.nodes[0] for one in vendor.devices(SPREAD)}
         return {where[one] for one in self.node.held()[pod.name]["main"].devices[vendor.resource]}
 

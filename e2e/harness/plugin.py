@@ -1,6 +1,6 @@
-"""A small device plugin: the kubelet alone (no preference), or a recorder of what the kubelet asks.
+"""A small device plugin that records the kubelet's calls, and by default has no preference.
 
-It registers once and answers at once; it knows nothing of strategies.
+It registers once, responds immediately, and knows nothing of strategies.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ ALLOCATE = "Allocate"
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One call of the kubelet. ``Allocate`` has only ``devices``; the preference has the other three."""
+    """One call of the kubelet. Allocate sets ``devices``, and GetPreferredAllocation the other fields."""
 
     method: str
     resource: str
@@ -48,7 +48,7 @@ _numbers = itertools.count(1)
 
 
 class SmallPlugin:
-    """A plugin for one resource whose devices are id -> NUMA nodes (none: no topology)."""
+    """A plugin for one resource. ``devices`` maps each id to its NUMA nodes; none means no topology."""
 
     def __init__(
         self,

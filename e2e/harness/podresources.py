@@ -1,4 +1,4 @@
-"""The PodResources answers of a kubelet, read without any of numaplace's own conversions."""
+"""Reads a kubelet's PodResources responses without any of numaplace's own conversions."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ class Held:
 
 
 def list_pods(socket: Path | str) -> dict[str, dict[str, Held]]:
-    """Return pod name -> container name -> what it holds; ``grpc.RpcError`` if the kubelet is away.
+    """Return pod name -> container name -> its resources. Raises ``grpc.RpcError`` if the call fails.
 
-    ``socket``: a path, or gRPC's name of an endpoint.
+    ``socket`` is a path, or a gRPC target as a string.
     """
     reply = _ask(socket, lambda stub: stub.List(pb.ListPodResourcesRequest(), timeout=5))
     return {pod.name: {one.name: _held(one) for one in pod.containers} for pod in reply.pod_resources}
@@ -73,14 +73,14 @@ def shown_devices(socket: Path) -> dict[str, dict[str, frozenset[int]]]:
 
 def _ask(socket: Path | str, call: Callable[[rpc.PodResourcesListerStub], T]) -> T:
     target = socket if isinstance(socket, str) else f"unix:{socket}"
-    # A channel for each call: one that is kept would wait out its back-off after a kubelet restart.
+    # Use a new channel for each call: a reused one would wait out its backoff after a kubelet restart.
     with grpc.insecure_channel(target, options=CHANNEL_OPTIONS) as channel:
         stub = rpc.PodResourcesListerStub(channel)
         return until(lambda: _unless_limited(lambda: call(stub)), "the kubelet's rate limit to let us in")
 
 
 def _unless_limited(call: Callable[[], T]) -> T | None:
-    # All clients of the node share 100 calls per second: what tests ask, the daemon cannot.
+    # All clients on the node share a limit of 100 calls per second, so the tests compete with the daemon.
     try:
         return call()
     except grpc.RpcError as error:

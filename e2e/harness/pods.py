@@ -1,4 +1,4 @@
-"""Pods as values, and as the JSON files of a kubelet's static pod folder."""
+"""Pods as values, and as JSON files in a kubelet's static pod directory."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _numbers = itertools.count(1)
 def unique(prefix: str) -> str:
     """Return a pod name that was not used before.
 
-    A kubelet that gets a static pod of an old name first waits, with a back-off, for the old one's end.
+    If a static pod reuses a name, the kubelet first waits, with a backoff, for the old pod to terminate.
     """
     return f"{prefix}-{next(_numbers)}"
 
@@ -91,17 +91,19 @@ class Pod:
 
 
 class StaticPodFolder:
-    """The folder that a kubelet watches for pods."""
+    """The directory that a kubelet watches for static pods."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self._numbers = itertools.count()
-        # Files are completed here first: the kubelet skips names that start with a dot.
+        # ``create`` writes each file here under a name with a leading dot, which the kubelet skips, and then
+        # renames it.
         path.mkdir(parents=True, exist_ok=True)
 
     def create(self, pod: Pod) -> None:
         unfinished = self.path / f".{pod.name}"
-        # The kubelet admits what it finds at the same time in the order of creation, and counts in seconds.
+        # The kubelet admits pods that it finds together in the order of their creation timestamps, which have
+        # whole seconds.
         created = _FIRST_CREATION + timedelta(seconds=next(self._numbers))
         manifest = pod.manifest()
         manifest["metadata"] |= {"creationTimestamp": f"{created:%Y-%m-%dT%H:%M:%SZ}"}

@@ -7,14 +7,14 @@ import socket
 from itertools import cycle, islice
 
 _BELOW_CLIENTS = range(20_000, 32_000)
-"""Linux gives clients 32768 and above: a port from there may be a client's before its server is back."""
+"""Ports below Linux's ephemeral range, in which a client could take a port while its server restarts."""
 
 _CANDIDATES = cycle(secrets.SystemRandom().sample(_BELOW_CLIENTS, len(_BELOW_CLIENTS)))
 """A port looks free until its server has started, so it is offered again only after all others."""
 
 
 def free_ports(count: int) -> list[int]:
-    """Return ports that no server has, and that differ from each other and from those of earlier calls."""
+    """Return unused ports that differ from each other and from those of earlier calls."""
     return list(islice(filter(_is_free, _CANDIDATES), count))
 
 

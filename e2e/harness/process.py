@@ -41,13 +41,13 @@ class Process:
         self._popen.send_signal(number)
 
     def kill(self) -> None:
-        """End it and all its children at once (SIGKILL)."""
+        """Kill the process and its whole process group with SIGKILL."""
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.pid, signal.SIGKILL)
         self._popen.wait()
 
     def stop(self, *, limit_seconds: float = 10.0) -> int:
-        """Ask it to end (SIGTERM), kill it after the limit; return its exit code."""
+        """Send SIGTERM, and SIGKILL after the limit. Return the exit code."""
         self._popen.terminate()
         try:
             code = self._popen.wait(limit_seconds)

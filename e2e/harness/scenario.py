@@ -1,4 +1,4 @@
-"""Scenarios of cases/calls.yaml: devices and pods, for whatever kubelet is to be asked about them."""
+"""The scenarios of cases/calls.yaml: devices and pods that can be run on any kubelet."""
 
 from __future__ import annotations
 
@@ -62,5 +62,5 @@ def _containers(
 
 
 def _resource(scenario: str, short: str) -> str:
-    # A kubelet remembers a resource for a while: each scenario has its own.
+    # A kubelet remembers a resource for a while, so each scenario uses its own resource names.
     return f"{scenario}.example.com/{short}"

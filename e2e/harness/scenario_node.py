@@ -1,4 +1,4 @@
-"""Scenario files (tests/cases/scenarios) on a real kubelet: hardware, configuration, shares and pods."""
+"""Runs scenario files (tests/cases/scenarios) on a real kubelet, with their hardware, settings and pods."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def merged(scenario: Scenario, variant: Scenario) -> dict[str, Any]:
 def scenario_node(
     tools: Tools, scratch: Path, scenario: Scenario, *, logs: LogKeeper
 ) -> Iterator[EquippedNode]:
-    """Start a kubelet on the scenario's hardware, with its configuration; its devices are declared ones."""
+    """Start a kubelet with the scenario's hardware and configuration. Devices are declared in files."""
     nodes = scenario["node"]["numaNodes"]
     topology = SimulatedTopology(
         tuple(
@@ -74,7 +74,7 @@ def _options(kubelet: Scenario) -> KubeletOptions:
     reserved = keys.get("reservedMemory", [])
     total = sum(int(parse_quantity(one["limits"]["memory"])) for one in reserved)
     if reserved:
-        # The kubelet demands that what is reserved of nodes is system reserved + hard eviction threshold.
+        # The kubelet requires that reservedMemory adds up to system reserved + hard eviction threshold.
         keys["systemReserved"] = {"memory": str(total - _EVICTION_BYTES)}
     return KubeletOptions(topology_manager_policy=policy, topology_manager_scope=scope, extra=keys)
 
@@ -89,9 +89,10 @@ def pod_of(step: Scenario) -> Pod:
 
 
 def fill(site: EquippedNode, shares: Sequence[Scenario]) -> list[Pod]:
-    """Run a pod for each of the scenario's shares, on its NUMA node; their devices stay allocated.
+    """Run a pod for each *share*, an initial allocation of the scenario, on the share's NUMA node.
 
-    Each share has to ask for devices: their plugin shows the topology of that NUMA node's only.
+    The pods' devices stay allocated. Each share must request devices, because the pod is placed by publishing
+    topology only for the devices of that NUMA node.
     """
     pods = []
     for share in shares:
@@ -105,7 +106,7 @@ def fill(site: EquippedNode, shares: Sequence[Scenario]) -> list[Pod]:
 
 @contextlib.contextmanager
 def _only(site: EquippedNode, numa: int) -> Iterator[None]:
-    """Offer all devices, with the topology of one NUMA node's only, and prefer those."""
+    """Serve all devices, but publish topology only for those of one NUMA node, and prefer those."""
     plugins = [
         SmallPlugin(
             site.node.kubelet.device_plugins,

@@ -13,9 +13,9 @@ _FIXED_CONTAINER_KEYS = {"name", "restartPolicy", "requests", "limits"}
 
 
 def shrink(scenario: Scenario, fails: Callable[[Scenario], bool], *, limit: int = 2000) -> Scenario:
-    """Return a scenario that still fails and of which nothing can be left out alone.
+    """Return a scenario that still fails, and from which no single part can be removed.
 
-    ``fails`` must answer False for scenarios that are not valid any more. At most ``limit`` are tried.
+    ``fails`` must return False for a scenario that has become invalid. At most ``limit`` are tried.
     """
     tried = 0
     progress = True
@@ -32,7 +32,7 @@ def shrink(scenario: Scenario, fails: Callable[[Scenario], bool], *, limit: int 
 
 
 def _smaller(scenario: Scenario) -> Iterator[Scenario]:
-    """Yield copies that lack something, the large things first."""
+    """Yield copies with one part removed or reduced, the largest parts first."""
     yield from _without_steps(scenario["steps"], scenario)
     for path in _removable(scenario):
         yield _without(scenario, path)
@@ -103,7 +103,7 @@ def _without(scenario: Scenario, path: Path) -> Scenario:
 
 
 def _smaller_amounts(scenario: Scenario) -> Iterator[Scenario]:
-    """Yield copies with one plain number of a container one lower."""
+    """Yield copies in which one integer amount of a container is reduced by 1."""
     for at, step in enumerate(scenario["steps"]):
         for kind in ("initContainers", "containers"):
             for index, container in enumerate(step.get("create", {}).get(kind, [])):

@@ -1,4 +1,4 @@
-"""A node whose kubelet pins CPUs and aligns nothing, and pods with a VF and CPUs of their own."""
+"""A node whose kubelet pins CPUs and aligns nothing, and pods with a VF and exclusive CPUs."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def vf_pods() -> list[Pod]:
 def node_with_static_cpus(
     tools: Tools, scratch: Path, logs: LogKeeper, devices: Mapping[str, Mapping[str, int]]
 ) -> AbstractContextManager[EquippedNode]:
-    """Run the node; ``devices`` are the NUMA nodes of each resource's, by id."""
+    """Run the node. ``devices`` has each device's NUMA node, by resource and id."""
     return equipped_node(
         tools,
         scratch,

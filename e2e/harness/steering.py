@@ -1,4 +1,4 @@
-"""What a daemon's metrics say of steering, and waiting for it."""
+"""Reads the state of steering from a daemon's metrics, and waits for its decisions."""
 
 from __future__ import annotations
 
@@ -41,9 +41,9 @@ def wait_decided(daemon: Daemon) -> None:
 
 
 def wait_listed(daemon: Daemon) -> None:
-    """Wait until the daemon has seen the pods that are there: a List that was sent from now on.
+    """Wait until the daemon has seen the current pods, in a List that it sent after this call.
 
-    A pod that comes and goes between two Lists counts as one that is about to come, for half a minute.
+    If a pod comes and goes between two Lists, the daemon expects it to arrive for another half minute.
     """
     before = _lists(daemon)
     until(lambda: _lists(daemon) >= before + 2, "the daemon to ask for two Lists", detail=daemon.tail)

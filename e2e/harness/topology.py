@@ -15,7 +15,8 @@ REMOTE_DISTANCE = 20
 
 _HUGEPAGE_BYTES = 2 << 20
 
-# What a kubelet sets at start. Shown to it as already set, it leaves the machine's own values alone.
+# The values that a kubelet sets at its start. It sees them as already set, and so leaves the machine's own
+# values alone.
 KERNEL_TUNABLES: Mapping[str, int] = {
     "kernel/keys/root_maxbytes": 25_000_000,
     "kernel/keys/root_maxkeys": 1_000_000,

@@ -26,7 +26,7 @@ def until(
 ) -> T:
     """Return the first truthy value of ``condition``; ``NeverHappenedError`` after the limit.
 
-    ``what`` completes the sentence "waited N s for ..."; ``detail`` is asked for the state at the end.
+    ``what`` completes the message "waited N s for ...". ``detail`` is called to add the final state to it.
     """
     deadline = time.monotonic() + limit_seconds
     while True:

@@ -10,13 +10,13 @@ from typing import Any, NoReturn
 
 import pytest
 
-# With another run.sh there is nothing here to run.
+# Other suites' run.sh scripts collect none of these tests.
 collect_ignore_glob = [] if "NUMAPLACE_OPERATORS_SCRATCH" in os.environ else ["test_*.py"]
 
 
 def pytest_configure(config: pytest.Config) -> None:
     if "NUMAPLACE_OPERATORS_SCRATCH" in os.environ:
-        # A polite end from outside tears the fixtures down, as Ctrl-C does.
+        # Let SIGTERM tear down the fixtures, as Ctrl-C does.
         signal.signal(signal.SIGTERM, _interrupt)
 
 
@@ -35,7 +35,7 @@ def site() -> Iterator[Any]:
     from operators.site import Site
 
     binaries, vendors = _path("CONTROLPLANE"), Path(os.environ["NUMAPLACE_VENDORS"])
-    # Nobody reports that the nodes live.
+    # The nodes have no kubelet that would send heartbeats.
     flags = {"node_monitor_grace_period": "24h"}
     folder = _path("SCRATCH") / "plane"
     with control_plane(binaries, _path("ETCD"), folder, nodes=[], controller_flags=flags) as plane:

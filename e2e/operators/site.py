@@ -1,4 +1,4 @@
-"""Vendors' operators at a real API server: their charts are installed, their controllers are processes here.
+"""Runs vendors' operators against a real API server: their charts, and their controllers as processes.
 
 Nodes are objects without a kubelet: DaemonSets get their pods, which never run.
 """
@@ -24,10 +24,10 @@ from harness.waiters import until
 
 @dataclass(frozen=True, slots=True)
 class Controller:
-    """An operator's process: what its Deployment and its image say.
+    """An operator's process, as its Deployment and its image describe it.
 
-    ``name`` is that of its checkout and binary. ``image`` is a shell command that makes the folders which it
-    expects; it runs in the checkout, in a mount namespace of its own.
+    ``name`` is the name of its checkout and its binary. ``image`` is a shell command that creates the
+    directories that its image would have. That command runs in the checkout, in its own mount namespace.
     """
 
     name: str
@@ -39,7 +39,7 @@ class Controller:
 
 
 class Site:
-    """The API server, and what tests do there."""
+    """The environment of the operators' tests: the API server, with helm, kubectl and the operators."""
 
     def __init__(self, plane: ControlPlane, vendors: Path, *, helm: Path, kubectl: Path) -> None:
         self.api = plane.api
@@ -54,7 +54,7 @@ class Site:
         }
 
     def checkout(self, name: str) -> Path:
-        """Return the folder of a checkout; the test is skipped without it."""
+        """Return the directory of a checkout. The test is skipped if it is missing."""
         folder = self._vendors / "checkouts" / name
         if not folder.is_dir():
             pytest.skip(f"there is no {folder}")
@@ -114,7 +114,7 @@ class Site:
     def install(
         self, name: str, chart: str, *, namespace: str, deployment: str, values: Mapping[str, object]
     ) -> Controller:
-        """Install an operator's chart without the charts that it brings along; return its controller."""
+        """Install an operator's chart without its subcharts, and return its controller."""
         self.program(name)
         folder = self._folder / f"{name}-chart"
         shutil.copytree(
@@ -138,7 +138,7 @@ class Site:
 
     @contextlib.contextmanager
     def running(self, controller: Controller) -> Iterator[Process]:
-        """Run a controller with the rights of its service account."""
+        """Run a controller with the permissions of its service account."""
         kubeconfig = self._folder / f"{controller.name}.kubeconfig"
         kubeconfig.write_text(yaml.safe_dump(self._credentials(controller)))
         script = f'cd "$0" && {{ {controller.image}; }} && exec "$@"'
@@ -179,14 +179,14 @@ class Site:
         return labels
 
     def daemon_set(self, namespace: str, name: str) -> Json:
-        """Return the pod's specification of a DaemonSet, as soon as that is there."""
+        """Wait until the DaemonSet exists, and return its pod spec."""
         path = f"/apis/apps/v1/namespaces/{namespace}/daemonsets/{name}"
         until(lambda: self.api.exists(path), f"the DaemonSet {name}", limit_seconds=90)
         spec: Json = self.api.get(path)["spec"]["template"]["spec"]
         return spec
 
     def pods(self, namespace: str, selector: str) -> dict[str, Json]:
-        """Return the specifications of pods by node. Those that have to end do, as if a kubelet said so."""
+        """Return the pods' specs by node. Terminating pods are deleted, as their kubelet would do."""
         path = f"/api/v1/namespaces/{namespace}/pods"
         found = {}
         for pod in self.api.items(f"{path}?labelSelector={selector.replace('=', '%3D')}"):
@@ -198,7 +198,7 @@ class Site:
 
 
 def host_paths(pod: Json) -> dict[str, str]:
-    """Return the folders of the node that a pod mounts, by volume."""
+    """Return the host paths that a pod mounts, by volume."""
     return {one["name"]: one["hostPath"]["path"] for one in pod["volumes"] if "hostPath" in one}
 
 

@@ -12,12 +12,12 @@ import grpc
 from harness.backend import SimulatedNode
 
 EVERY_SECONDS = 0.02
-"""The kubelet answers 100 calls per second, numaplace's among them."""
+"""The kubelet allows 100 calls per second, and numaplace's calls count too."""
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One look; ``counts`` is None while the kubelet did not answer."""
+    """One poll of the kubelet. ``counts`` is None if it did not respond."""
 
     at: float
     counts: Mapping[str, int] | None
@@ -25,10 +25,10 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class Dip:
-    """A time with fewer devices than there are. ``start`` and ``end`` are of ``time.monotonic``.
+    """A period in which the kubelet lacked devices. ``start`` and ``end`` are ``time.monotonic`` values.
 
-    ``start`` is the first look that found fewer, ``end`` the first from which on all were there (None: not
-    all came back). Both are exact to ``EVERY_SECONDS``.
+    ``start`` is the first sample with too few devices. ``end`` is the first sample from which on all were
+    present, or None if some never returned. Both have a resolution of ``EVERY_SECONDS``.
     """
 
     start: float
@@ -60,7 +60,7 @@ class CapacityWatch:
         self._ending.set()
 
     def dip(self, resource: str, full: int, *, since: float = 0.0) -> Dip | None:
-        """Return when the resource had fewer than ``full`` devices, from ``since`` on; None: never."""
+        """Return the period after ``since`` in which the resource lacked devices, or None if it never did."""
         seen = [
             (sample.at, sample.counts.get(resource, 0))
             for sample in self.samples
@@ -73,7 +73,7 @@ class CapacityWatch:
         return Dip(low[0][0], end, min(count for _, count in low))
 
     def full_since(self, wanted: Mapping[str, int]) -> float | None:
-        """Return since when each resource has all its devices without a break; None: one has not."""
+        """Return since when each resource has continuously had all its devices, or None if one lacks any."""
         since = None
         for sample in reversed(list(self.samples)):
             if sample.counts is None or any(sample.counts.get(name, 0) != n for name, n in wanted.items()):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-# With e2e/run.sh alone there is no vendor's plugin, and nothing here to run.
+# e2e/run.sh alone builds no vendor plugins, so it collects none of these tests.
 collect_ignore_glob = [] if "NUMAPLACE_VENDORS" in os.environ else ["test_*.py"]
 
 from vendors.plugins import ALL, Installed, VendorPlugin  # noqa: E402

@@ -1,7 +1,7 @@
-"""The made-up host that all six plugins find their devices on.
+"""The mock host on which all six plugins find their devices.
 
-The project's ``FakeHost`` has what numaplace reads. Vendors read more of sysfs: PCI identity in ``modalias``,
-DRM devices by class and by number, KFD's links; and they want real device nodes.
+``FakeHost`` has the files that numaplace reads. The vendors' plugins read more of sysfs: the PCI identity in
+``modalias``, DRM devices by class and by number, and KFD's links. They also need real device nodes.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def install(
 ) -> Hardware:
     """Put the cards of all vendors under ``root``: on two NUMA nodes, equally many on each.
 
-    ``amd_numa``: whether AMD's cards say their NUMA node; firmware that does not know it makes it -1.
+    Without ``amd_numa``, AMD's cards report the NUMA node -1, as they do if the firmware does not know it.
     """
     host = FakeHost(root)
     devices: dict[str, dict[str, int]] = {}
@@ -176,7 +176,7 @@ def _link_kfd(host: FakeHost) -> None:
 
 
 def set_amd_links(root: Path, *, xgmi: Collection[tuple[int, int]]) -> None:
-    """Leave XGMI only to these pairs of AMD's GPUs, counted from 0. The others have PCIe."""
+    """Link only these pairs of AMD's GPUs, numbered from 0, by XGMI. All other links become PCIe."""
     gpus = sorted(os.listdir(root / _KFD_NODES), key=int)[-2 * GPUS_PER_NODE :]
     linked = [{gpus[one], gpus[other]} for one, other in xgmi]
     for file in (root / _KFD_NODES).glob("*/io_links/*/properties"):
@@ -196,7 +196,7 @@ def _lines(values: Mapping[str, object]) -> str:
 
 
 def _node(path: Path, major: int, minor: int) -> None:
-    """Make a character device; what is there goes."""
+    """Create a character device, replacing any file at that path."""
     path.parent.mkdir(parents=True, exist_ok=True)
     path.unlink(missing_ok=True)
     os.mknod(path, 0o666 | stat.S_IFCHR, os.makedev(major, minor))

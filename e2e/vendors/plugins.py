@@ -1,4 +1,4 @@
-"""The six vendor plugins: what each publishes on the made-up host, and how it is started."""
+"""The six vendor plugins: the resource that each publishes on the mock host, and how it is started."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ GPUS_FILE = "gpus.yaml"
 UPLINKS = ("ens0f0", "ens0f1", "ens1f0", "ens1f1")
 VFS_PER_UPLINK = 4
 NET_DEVICES = UPLINKS + tuple(f"ens{node}f0v{vf}" for node in (0, 1) for vf in range(VFS_PER_UPLINK))
-"""The network devices that the SR-IOV plugin asks the kernel about: uplinks, VFs with a network driver."""
+"""The network devices that the SR-IOV plugin looks up in the kernel: PFs, and VFs with a network driver."""
 
 WIDGET = "widget"
 GADGET = "gadget"
-"""Device nodes that the two plugins for any device node hand out, several times each."""
+"""The device nodes that the two generic plugins, squat and smarter, each publish several times."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class Installed:
 
     @property
     def driver(self) -> Path:
-        """The root folder of the mock of NVIDIA's driver."""
+        """The root directory of the mock NVIDIA driver."""
         return self.root / "bin" / DRIVER_FOLDER
 
     @property
@@ -52,7 +52,7 @@ class Installed:
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """How to start a plugin: arguments, further environment variables, files that must be there first."""
+    """The arguments and further environment variables with which a plugin starts."""
 
     arguments: tuple[str, ...] = ()
     env: Mapping[str, str] = field(default_factory=dict)
@@ -62,10 +62,10 @@ class Start:
 class VendorPlugin:
     """One vendor's plugin.
 
-    ``socket`` is a pattern of the name of its socket. ``start`` gets the plugin's own folder and what is
-    installed. ``needs`` names the other entries of ``bin`` that it needs.
-    ``net_devices`` are made for it, in a network namespace of its own. ``exits`` tells that its process ends
-    when the stream of its device list is closed, or kubelet.sock is made anew.
+    ``socket`` is a glob pattern for its socket's name. ``start`` receives the plugin's own directory and the
+    installed programs, and writes the plugin's configuration files. ``needs`` names the other entries of
+    ``bin`` that it requires. ``net_devices`` are created in a network namespace of its own. ``exits`` says
+    that the plugin exits when its ListAndWatch stream is closed, or kubelet.sock is recreated.
     """
 
     name: str

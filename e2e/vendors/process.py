@@ -1,4 +1,4 @@
-"""A vendor's plugin as a process in namespaces of its own, and what keeps such processes running."""
+"""Runs a vendor's plugin as a process in its own namespaces, and restarts it when it exits."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from harness.process import Process
 from vendors.plugins import Installed, VendorPlugin
 
 RESTART_SECONDS = 0.2
-"""How long after its end a process is started again; a kubelet restarts a container at once, at first."""
+"""The delay before an exited process is restarted. A kubelet's first restart of a container is immediate."""
 
 DEVICE_PLUGINS = "/var/lib/kubelet/device-plugins"
 
@@ -34,11 +34,11 @@ exec "$@"
 
 
 class Vendor:
-    """One plugin.
+    """One plugin's process.
 
-    ``directory`` is what it sees as the kubelet's device-plugins folder, ``host`` has its /sys and /dev,
-    ``mounts`` are further folders (source -> target). What it writes below /var/lib and /run stays in
-    ``folder`` and survives restarts of the process, as on a host.
+    The plugin sees ``directory`` as the kubelet's device-plugins directory, and takes its /sys and /dev from
+    ``host``. ``mounts`` maps further sources to their targets. Files that it writes below /var/lib and /run
+    are kept in ``folder``, and survive its restarts as on a host.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class Vendor:
             (folder / "run", "/run"),
             (directory, DEVICE_PLUGINS),
             *(mounts or {}).items(),
-            # Last: mount needs the machine's own /dev/null and /sys before.
+            # These come last, because mount itself needs the machine's real /dev/null and /sys.
             (host / "sys", "/sys"),
             (host / "dev", "/dev"),
         ]
@@ -109,7 +109,7 @@ class Vendor:
             self._process = None
 
     def stop(self) -> None:
-        """SIGTERM, then wait for its end."""
+        """Send SIGTERM, and wait for the exit."""
         if self._process is not None:
             self._process.stop()
             self._process = None
@@ -124,7 +124,7 @@ class Vendor:
 
 @dataclass(frozen=True, slots=True)
 class Exit:
-    """A process that ended by itself."""
+    """The exit of a process that the test did not stop."""
 
     at: float
     vendor: str
@@ -133,7 +133,7 @@ class Exit:
 
 @dataclass(slots=True)
 class Keeper:
-    """Starts plugins and, as a kubelet does with a DaemonSet's container, starts those again that end."""
+    """Starts plugins, and restarts those that exit, as a kubelet does with a DaemonSet's containers."""
 
     logs: LogKeeper
     vendors: dict[str, Vendor] = field(default_factory=dict)
@@ -152,7 +152,7 @@ class Keeper:
 
     @contextlib.contextmanager
     def down(self, name: str, *, by: signal.Signals = signal.SIGKILL) -> Iterator[Vendor]:
-        """End it, keep it down during the block, and start it again after."""
+        """Stop the plugin, keep it stopped during the block, and restart it afterwards."""
         vendor = self.vendors[name]
         with self._lock:
             self._held.add(name)
@@ -165,7 +165,7 @@ class Keeper:
                 self._held.discard(name)
 
     def retire(self, name: str) -> None:
-        """End it (SIGTERM) for good."""
+        """Stop the plugin with SIGTERM, and do not restart it."""
         with self._lock:
             vendor = self.vendors.pop(name)
         vendor.stop()
@@ -174,7 +174,7 @@ class Keeper:
         return [one for one in self.exits if one.at >= moment]
 
     def exits_text(self, since: float = 0.0) -> str:
-        """What has ended by itself since a moment, counted."""
+        """Return a text that counts the exits after ``since``, by plugin and exit code."""
         counts = Counter((one.vendor, one.code) for one in self.exits_since(since))
         return (
             ", ".join(f"{name} exit {code} ({n} x)" for (name, code), n in sorted(counts.items())) or "none"
@@ -184,7 +184,7 @@ class Keeper:
         return {name: vendor.tail(6) for name, vendor in self.vendors.items()}
 
     def watch(self) -> None:
-        """Start again what has ended, until ``end``."""
+        """Restart plugins that have exited, until ``end`` is called."""
         ended: dict[str, float] = {}
         while not self._ending.wait(0.02):
             with self._lock:
@@ -207,7 +207,7 @@ class Keeper:
 
 @contextlib.contextmanager
 def kept_running(logs: LogKeeper) -> Iterator[Keeper]:
-    """Keep plugins running until the block ends; then all end."""
+    """Keep plugins running until the block ends, and then kill them."""
     keeper = Keeper(logs)
     thread = threading.Thread(target=keeper.watch, daemon=True)
     thread.start()

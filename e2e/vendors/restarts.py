@@ -1,4 +1,4 @@
-"""One restart on a site, watched: what the kubelet had meanwhile, which pods ran, which processes ended."""
+"""Observes one restart: the kubelet's devices meanwhile, which pods ran, and which processes exited."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ BACK_SECONDS = 60.0
 
 @dataclass(slots=True)
 class Restart:
-    """What a restart did. ``pods`` are outcomes by moment: "while away", "after"."""
+    """The effects of a restart. ``pods`` are grouped by when they were created, such as "while away"."""
 
     site: VendorSite
     watch: CapacityWatch
@@ -37,11 +37,11 @@ class Restart:
             group[plugin.name] = pod
 
     def is_ready(self) -> None:
-        """Say that whoever was restarted is there again."""
+        """Record that the restarted component is running again."""
         self.ready = time.monotonic()
 
     def settle(self, *, quiet_seconds: float) -> None:
-        """Wait for the pods, delete them, and wait until all devices were there for so long."""
+        """Wait for the pods and delete them. Then wait until all devices stay for ``quiet_seconds``."""
         for moment, group in self.pods.items():
             outcomes = {name: self.site.outcome(pod) for name, pod in group.items()}
             self.refused[moment] = [name for name, refusal in outcomes.items() if refusal]
@@ -61,7 +61,7 @@ class Restart:
         )
 
     def dip(self, plugin: VendorPlugin) -> Dip | None:
-        """The time without all devices, at a kubelet that answered."""
+        """Return the period in which the kubelet responded, but lacked some of the plugin's devices."""
         answers = [one.at for one in self.watch.samples if one.counts is not None and one.at >= self.started]
         return self.watch.dip(plugin.resource, plugin.devices, since=min(answers))
 
@@ -74,7 +74,7 @@ class Restart:
         dip = self.dip(plugin)
         if dip is None:
             return "none"
-        # The looks are exact to hundredths of a second.
+        # The samples have a resolution of hundredths of a second.
         return "not back" if dip.seconds is None else f"{dip.seconds:.2f} s (least {dip.least})"
 
     def pods_text(self, moment: str) -> str:
@@ -88,13 +88,13 @@ def restart(site: VendorSite) -> Iterator[Restart]:
     """Watch what happens in the block."""
     site.wait_full()
     with watched(site.node) as watch:
-        # At least one look before.
+        # The first sample must precede the restart.
         until(lambda: watch.full_since(site.full), "a first look at the capacity", every_seconds=0.02)
         yield Restart(site, watch)
 
 
 def let_pass(seconds: float) -> None:
-    """Let an outage last."""
+    """Wait for this long, to give an outage its duration."""
     end = time.monotonic() + seconds
     until(
         lambda: time.monotonic() >= end, "the outage to last", limit_seconds=seconds + 1, every_seconds=0.01

@@ -1,4 +1,4 @@
-"""A real kubelet, the vendors' plugins, and numaplace between them, or nothing."""
+"""The *site* of the vendor tests: a real kubelet, the vendors' plugins, and optionally numaplace."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _KUBELET_FOLDER = "/var/lib/kubelet"
 
 @dataclass(frozen=True, slots=True)
 class VendorSite:
-    """The node and who runs on it. Without ``daemon`` the plugins register with the kubelet itself."""
+    """The node and its processes. Without ``daemon``, the plugins register with the kubelet itself."""
 
     node: SimulatedNode
     hardware: Hardware
@@ -57,8 +57,8 @@ class VendorSite:
     ) -> Vendor:
         """Start a plugin and keep it running.
 
-        ``registry``: it also sees the folder of the kubelet's plugin watcher. ``directory`` is mounted in
-        place of the one where all others register.
+        With ``registry``, it also sees the directory of the kubelet's plugin watcher. ``directory`` is
+        mounted instead of the directory in which the other plugins register.
         """
         self.plugins[plugin.name] = plugin
         vendor = self.process(
@@ -77,7 +77,7 @@ class VendorSite:
         registry: bool = False,
         directory: Path | None = None,
     ) -> Vendor:
-        """Return a process of the plugin that has not been started, with a folder of its own."""
+        """Return a process of the plugin, not yet started, with its own directory."""
         mounts = {self.registry: f"{_KUBELET_FOLDER}/plugins_registry"}
         return Vendor(
             plugin,
@@ -92,7 +92,7 @@ class VendorSite:
 
     @property
     def registry(self) -> Path:
-        """The folder that the vendors see as the plugin watcher's: the kubelet's own, or numaplace's."""
+        """The directory that the plugins see as the plugin watcher's: the kubelet's own, or numaplace's."""
         return self.directory.parent / "plugins_registry"
 
     def wait_full(self, *, limit_seconds: float = 20) -> None:
@@ -112,7 +112,7 @@ class VendorSite:
         until(lambda: all(map(metrics().__contains__, wanted)), "numaplace to attach", detail=self.tails)
 
     def counts(self) -> dict[str, int]:
-        """Healthy devices at the kubelet; none while it does not answer."""
+        """Count the kubelet's healthy devices by resource. The result is empty if it does not respond."""
         try:
             found = self.node.allocatable()
         except (grpc.RpcError, OSError):
@@ -120,13 +120,13 @@ class VendorSite:
         return {resource: len(found.get(resource, ())) for resource in self.full}
 
     def outcome(self, pod: Pod, *, limit_seconds: float = 40) -> Rejected | None:
-        """Wait until the pod runs (None) or is refused."""
+        """Wait until the pod runs or is rejected. Return the rejection, or None if it runs."""
         wanted = set(pod.lasting_containers)
 
         def settled() -> bool:
             try:
                 return wanted <= self.node.running(pod.name) or self.node.rejected(pod.name) is not None
-            except OSError:  # the kubelet is away
+            except OSError:  # The kubelet is unavailable.
                 return False
 
         until(
@@ -146,7 +146,7 @@ class VendorSite:
         return self.node.given(pod.name, "main")
 
     def asked_directly(self, plugin: VendorPlugin, ids: Sequence[str]) -> pb.ContainerAllocateResponse:
-        """Return what the vendor's own process answers to Allocate for these devices in this order."""
+        """Call Allocate on the vendor's own process with these devices, and return its response."""
         request = pb.ContainerAllocateRequest(devices_ids=ids)
         with self._stub(plugin) as stub:
             reply = stub.Allocate(pb.AllocateRequest(container_requests=[request]), timeout=10)
@@ -184,7 +184,7 @@ def configuration(
     strategy: str,
     resources: Mapping[str, object],
 ) -> dict[str, object]:
-    """Return a daemon configuration that relays ``resources`` (name -> ``relay``) and whatever registers."""
+    """Return a configuration that relays ``resources`` (name -> ``relay``) and accepts any other."""
     kubelet, root = node.kubelet, hardware.root
     return {
         "strategy": strategy,
