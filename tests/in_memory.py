@@ -13,7 +13,7 @@ SHARED = "/dev/shm"
 LEAST_BYTES = 32 << 20
 
 
-def _place() -> str:
+def _parent_directory() -> str:
     try:
         status = os.statvfs(SHARED)
     except OSError:
@@ -22,7 +22,7 @@ def _place() -> str:
     return SHARED if room and os.access(SHARED, os.W_OK | os.X_OK) else "/tmp"
 
 
-PLACE = _place()
+PLACE = _parent_directory()
 
 
 @contextmanager

@@ -71,15 +71,15 @@ class FakeApiServer:
         with self.changed:
             key = (item["metadata"].get("namespace", ""), item["metadata"]["name"])
             items = self.by_kind[item.get("kind", "Pod")]
-            items[key] = self._logged("MODIFIED" if key in items else "ADDED", item)
+            items[key] = self._record_change("MODIFIED" if key in items else "ADDED", item)
 
     def delete(self, namespace: str, name: str, *, kind: str = "Pod") -> None:
         with self.changed:
-            self._logged("DELETED", self.by_kind[kind].pop((namespace, name)))
+            self._record_change("DELETED", self.by_kind[kind].pop((namespace, name)))
 
     def bookmark(self) -> None:
         with self.changed:
-            self._logged(
+            self._record_change(
                 "BOOKMARK", {"kind": "Pod", "metadata": {}, "spec": {"containers": None}, "status": {}}
             )
 
@@ -127,7 +127,7 @@ class FakeApiServer:
             thread.join()
             self.close_connections()
 
-    def _logged(self, kind: str, item: Object) -> Object:
+    def _record_change(self, kind: str, item: Object) -> Object:
         self._version += 1
         item = {**item, "metadata": {**item["metadata"], "resourceVersion": str(self._version)}}
         self._log.append((self._version, kind, item))
@@ -156,16 +156,16 @@ class FakeApiServer:
         over = False
         while not over:
             with self.changed:
-                while not self._over(era) and self._version <= version:
+                while not self._has_watch_ended(era) and self._version <= version:
                     self.changed.wait()
-                over = self._over(era)
+                over = self._has_watch_ended(era)
                 news = [one for one in self._log if one[0] > version]
                 version = self._version
             for _, kind, item in news:
                 if kind == "BOOKMARK" or selects(item):
                     yield {"type": kind, "object": item}
 
-    def _over(self, era: int) -> bool:
+    def _has_watch_ended(self, era: int) -> bool:
         return self._closed or era != self._era
 
     def took_event(self, namespace: str, event: Object) -> int:
@@ -212,77 +212,77 @@ class _Handler(BaseHTTPRequestHandler):
             super().handle()
 
     def do_GET(self) -> None:
-        path, query = self._asked("GET")
+        path, query = self._record_request("GET")
         node = _configz_of(path)
         if node in self.api.kubelets:
-            if not self._refused("configz"):
-                self._answer(200, {"kubeletconfig": self.api.kubelets[node]})
+            if not self._rejected("configz"):
+                self._respond(200, {"kubeletconfig": self.api.kubelets[node]})
         elif path == "/api/v1/namespaces":
-            if not self._refused("namespaces"):
+            if not self._rejected("namespaces"):
                 self._get_kind("Namespace", ("", ""), query)
         elif dra := _DRA_PATH.fullmatch(path):
-            if not self._refused(dra[2]):
+            if not self._rejected(dra[2]):
                 self._get_kind(_DRA_KINDS[dra[2]], (dra[1] or "", dra[3]), query)
         elif path in self.api.objects.by_path or not re.fullmatch("/api/v1(/namespaces/[^/]+)?/pods", path):
-            if not self._refused("objects"):
-                self._answer(*self.api.objects.get(path))
+            if not self._rejected("objects"):
+                self._respond(*self.api.objects.get(path))
         elif "watch" in query:
-            if not self._refused("watch"):
+            if not self._rejected("watch"):
                 self._stream(self.api.watched(_selects(query), int(query.get("resourceVersion") or 0)))
-        elif not self._refused("list"):
+        elif not self._rejected("list"):
             self._list("Pod", query)
 
     def _list(self, kind: str, query: Mapping[str, str]) -> None:
         # Like the real server, ignore the limit for a list from the cache.
         limit = 0 if query.get("resourceVersion") == "0" else int(query.get("limit", 0))
-        self._answer(
+        self._respond(
             200, self.api.listed(_selects(query, kind), limit=limit, start=query.get("continue", ""))
         )
 
     def _get_kind(self, kind: str, key: tuple[str, str], query: Mapping[str, str]) -> None:
         if key[1]:
             found = self.api.by_kind[kind].get(key)
-            self._answer(200 if found else 404, found or {"kind": "Status", "message": "not found"})
+            self._respond(200 if found else 404, found or {"kind": "Status", "message": "not found"})
         elif "watch" in query:
             self._stream(self.api.watched(_selects(query, kind), int(query.get("resourceVersion") or 0)))
         else:
             self._list(kind, query)
 
     def do_POST(self) -> None:
-        path, _ = self._asked("POST")
+        path, _ = self._record_request("POST")
         item = self._body()
         if path.endswith("/tokenreviews"):
-            if not self._refused("objects"):
-                self._answer(201, self.api.objects.review_token(item["spec"]))
+            if not self._rejected("objects"):
+                self._respond(201, self.api.objects.review_token(item["spec"]))
         elif not path.endswith("/events"):
-            if not self._refused("objects"):
-                self._answer(*self.api.objects.create(path, item))
-        elif not self._refused("events"):
+            if not self._rejected("objects"):
+                self._respond(*self.api.objects.create(path, item))
+        elif not self._rejected("events"):
             status = self.api.took_event(path.split("/")[4], item)
-            self._answer(status, item if status == 201 else {"kind": "Status", "message": "exists"})
+            self._respond(status, item if status == 201 else {"kind": "Status", "message": "exists"})
 
     def do_PUT(self) -> None:
-        path, _ = self._asked("PUT")
+        path, _ = self._record_request("PUT")
         item = self._body()
-        if not self._refused("objects"):
-            self._answer(*self.api.objects.replace(path, item))
+        if not self._rejected("objects"):
+            self._respond(*self.api.objects.replace(path, item))
 
     def do_PATCH(self) -> None:
-        path, _ = self._asked("PATCH")
+        path, _ = self._record_request("PATCH")
         patch = self._body()
         if path.endswith("/status"):
-            if not self._refused("objects"):
-                self._answer(*self.api.objects.patch_status(path.removesuffix("/status"), patch))
+            if not self._rejected("objects"):
+                self._respond(*self.api.objects.patch_status(path.removesuffix("/status"), patch))
         elif path.startswith("/api/v1/nodes/"):
-            if not self._refused("objects"):
-                self._answer(*self.api.objects.patch_labels(path, patch["metadata"]["labels"]))
-        elif not self._refused("events"):
-            self._answer(self.api.patched_event(path.split("/")[4], path.split("/")[6], patch), {})
+            if not self._rejected("objects"):
+                self._respond(*self.api.objects.patch_labels(path, patch["metadata"]["labels"]))
+        elif not self._rejected("events"):
+            self._respond(self.api.patched_event(path.split("/")[4], path.split("/")[6], patch), {})
 
     def _body(self) -> Any:
         return json.loads(self.rfile.read(int(self.headers["Content-Length"])))
 
-    def _asked(self, method: str) -> tuple[str, dict[str, str]]:
+    def _record_request(self, method: str) -> tuple[str, dict[str, str]]:
         url = urlsplit(self.path)
         query = {name: values[0] for name, values in parse_qs(url.query).items()}
         self.api.authorizations.append(self.headers.get("Authorization"))
@@ -298,15 +298,15 @@ class _Handler(BaseHTTPRequestHandler):
         verb = _WRITE_VERBS.get(self.command, "get" if found[2] else of_collection)
         return verb in self.api.verbs[found[1]]
 
-    def _refused(self, what: str) -> bool:
+    def _rejected(self, what: str) -> bool:
         status = self.api.refuse_once.pop(what, None) or self.api.refuse.get(what)
         if not self._is_authorized():
             status = 403
         if status:
-            self._answer(status, {"kind": "Status", "message": f"{what} is refused"})
+            self._respond(status, {"kind": "Status", "message": f"{what} is refused"})
         return status is not None
 
-    def _answer(self, status: int, body: Object) -> None:
+    def _respond(self, status: int, body: Object) -> None:
         text = json.dumps(body).encode()
         self.send_response(status)
         if status >= 400 and self.api.retry_after:

@@ -75,7 +75,7 @@ class FakeRuntime:
     async def create_container(self, container: Container) -> Container:
         """Create a container; ``PeerError`` if the plugin makes it fail."""
         async with self._events:
-            answer = await self._ask("CreateContainer", container)
+            answer = await self._call_plugin("CreateContainer", container)
             created = pb.CreateContainerResponse.FromString(answer)
             if any(one.container_id == container.id for one in created.update):
                 raise PeerError(f"asked update of {container.id} during creation")
@@ -94,13 +94,13 @@ class FakeRuntime:
         async with self._events:
             self._starting.remove(id_)
             container = self.containers[id_] = replace(self.containers[id_], state=ContainerState.RUNNING)
-            await self._tell(Event.POST_START_CONTAINER, "PostStartContainer", container, container.pod_id)
+            await self._notify(Event.POST_START_CONTAINER, "PostStartContainer", container, container.pod_id)
 
     async def update_container(self, id_: str, requested: Resources) -> Container:
         """Change a container's resources; what is empty or 0 in the request stays as it is."""
         async with self._events:
             container = self.containers[id_]
-            answer = await self._ask("UpdateContainer", container, requested)
+            answer = await self._call_plugin("UpdateContainer", container, requested)
             updates = pb.UpdatesResponse.FromString(answer).update
             changes = {name: value for name, value in asdict(requested).items() if value}
             resources = replace(container.resources, **changes)
@@ -113,22 +113,22 @@ class FakeRuntime:
             container = self.containers[id_]
             if container.state != ContainerState.STOPPED:
                 self.containers[id_] = replace(container, state=ContainerState.STOPPED)
-                answer = await self._ask("StopContainer", self.containers[id_])
+                answer = await self._call_plugin("StopContainer", self.containers[id_])
                 self._apply(pb.UpdatesResponse.FromString(answer).update)
 
     async def remove_container(self, id_: str) -> None:
         await self.stop_container(id_)
         async with self._events:
             container = self.containers.pop(id_)
-            await self._tell(Event.REMOVE_CONTAINER, "RemoveContainer", container, container.pod_id)
+            await self._notify(Event.REMOVE_CONTAINER, "RemoveContainer", container, container.pod_id)
 
     async def undo_container(self, id_: str) -> None:
         """Roll back a creation that the kernel has rejected, as CRI-O does."""
         async with self._events:
             container = replace(self.containers.pop(id_), state=ContainerState.UNKNOWN)
-            answer = await self._ask("StopContainer", container)
+            answer = await self._call_plugin("StopContainer", container)
             self._apply(pb.UpdatesResponse.FromString(answer).update)
-            await self._tell(Event.REMOVE_CONTAINER, "RemoveContainer", container, container.pod_id)
+            await self._notify(Event.REMOVE_CONTAINER, "RemoveContainer", container, container.pod_id)
 
     async def stop_pod(self, id_: str) -> None:
         """Stop a sandbox; no StopContainer is sent for a container that never ran."""
@@ -138,11 +138,11 @@ class FakeRuntime:
             elif container.pod_id == id_:
                 self.containers[container.id] = replace(container, state=ContainerState.STOPPED)
         async with self._events:
-            await self._tell(Event.STOP_POD, "StopPodSandbox", None, id_)
+            await self._notify(Event.STOP_POD, "StopPodSandbox", None, id_)
 
     async def remove_pod(self, id_: str) -> None:
         async with self._events:
-            await self._tell(Event.REMOVE_POD, "RemovePodSandbox", None, id_)
+            await self._notify(Event.REMOVE_POD, "RemovePodSandbox", None, id_)
             del self.pods[id_]
 
     # The plugin's side.
@@ -188,7 +188,9 @@ class FakeRuntime:
             if answer.update or not answer.more:
                 raise PeerError("plugin does not handle split sync requests")
 
-    async def _ask(self, method: str, container: Container, requested: Resources | None = None) -> bytes:
+    async def _call_plugin(
+        self, method: str, container: Container, requested: Resources | None = None
+    ) -> bytes:
         request = pb.ContainerRequest(container=container_message(container))
         if container.pod_id in self.pods:
             request.pod.CopyFrom(pod_message(self.pods[container.pod_id]))
@@ -196,7 +198,7 @@ class FakeRuntime:
             request.linux_resources.CopyFrom(resources_message(requested))
         return await self.send(method, request.SerializeToString())
 
-    async def _tell(self, event: Event, method: str, container: Container | None, pod: str) -> None:
+    async def _notify(self, event: Event, method: str, container: Container | None, pod: str) -> None:
         subject = pb.ContainerRequest()
         if container is not None:
             subject.container.CopyFrom(container_message(container))

@@ -57,7 +57,7 @@ class PluginConnection:
         self._configured = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
         self._client = Client(Sender(writer, PLUGIN_STREAM))
-        server = Server(Sender(writer, RUNTIME_STREAM), self._answer, spawn=self._spawn)
+        server = Server(Sender(writer, RUNTIME_STREAM), self._handle_call, spawn=self._spawn)
         streams = {
             PLUGIN_STREAM: StrictStream(self._client.receive, self.end),
             RUNTIME_STREAM: StrictStream(server.receive, self.end),
@@ -112,7 +112,7 @@ class PluginConnection:
         except PeerError as error:
             self.end(str(error))
 
-    async def _answer(self, call: Call) -> bytes:
+    async def _handle_call(self, call: Call) -> bytes:
         """Handle the plugin's call. RegisterPlugin returns as late as a runtime may: after Configure."""
         if call.method == "RegisterPlugin":
             request = pb.RegisterPluginRequest.FromString(call.payload)

@@ -25,7 +25,7 @@ from numaplace.core.model.names import DeviceId
 from personas import VENDORS, Exit, Persona
 
 
-def _tell(event: str, **more: object) -> None:
+def _print_event(event: str, **more: object) -> None:
     sys.stdout.write(json.dumps({"event": event, **more}) + "\n")
     sys.stdout.flush()
 
@@ -43,7 +43,7 @@ def _devices(objects: Sequence[dict[str, Any]]) -> list[Device]:
     ]
 
 
-def _read_again(persona: Persona, source: str) -> None:
+def _reload_devices(persona: Persona, source: str) -> None:
     """Reread the devices. If only their health has changed, report that as the vendor's plugin would."""
     objects = _objects(source)
     devices = _devices(objects)
@@ -67,9 +67,9 @@ class Reporter:
     def tell(self) -> None:
         persona = self._persona
         for call in persona.service.calls[self._calls :]:
-            _tell(call.method, request=MessageToDict(call.request))
+            _print_event(call.method, request=MessageToDict(call.request))
         for outcome in persona.registrations[self._registrations :]:
-            _tell("Register", outcome=outcome.value, endpoint=persona.endpoint)
+            _print_event("Register", outcome=outcome.value, endpoint=persona.endpoint)
         self._calls, self._registrations = len(persona.service.calls), len(persona.registrations)
 
     async def run(self) -> None:
@@ -80,7 +80,7 @@ class Reporter:
     def tell_end(self, end: Exit) -> int:
         """Print the remaining events and the exit, and return the exit code."""
         self.tell()
-        _tell("exit", code=end.code, reason=end.reason)
+        _print_event("exit", code=end.code, reason=end.reason)
         return end.code
 
 
@@ -103,7 +103,7 @@ async def _run(arguments: argparse.Namespace) -> int:
     if vendor.on_terminate.code >= 0:
         end = lambda: ends.append(asyncio.create_task(persona.terminate()))  # noqa: E731
         loop.add_signal_handler(signal.SIGTERM, end)
-    loop.add_signal_handler(signal.SIGHUP, _read_again, persona, arguments.devices)
+    loop.add_signal_handler(signal.SIGHUP, _reload_devices, persona, arguments.devices)
     loop.add_signal_handler(signal.SIGUSR1, persona.service.end_streams)
     persona.start()
     await persona.until(lambda: persona.exited, seconds=float("inf"))

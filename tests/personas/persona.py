@@ -82,7 +82,7 @@ class Persona:
         self._task: asyncio.Task[None] | None = None
         self._ending: asyncio.Future[_End]
         self._watch: DirectoryWatch
-        self._seen: SocketIdentity | None = None
+        self._last_kubelet: SocketIdentity | None = None
         self._restarting = False
 
     async def __aenter__(self) -> Self:
@@ -163,7 +163,10 @@ class Persona:
         self._watch = DirectoryWatch(on_degraded=lambda reason: self.crash(Exit(70, reason)))
         for directory in (self.directory, self._kubelet_socket.parent):
             self._watch.follow(directory, lambda _: self.changed.notify())
-        tasks = [asyncio.create_task(one) for one in (self._watch.run(), self._live(), self._send_lists())]
+        tasks = [
+            asyncio.create_task(one)
+            for one in (self._watch.run(), self._serve_and_register(), self._send_lists())
+        ]
         try:
             waiting: list[asyncio.Future[Any]] = [self._ending, *tasks]
             await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
@@ -180,7 +183,7 @@ class Persona:
             if isinstance(problem, Exception):
                 raise problem
 
-    async def _live(self) -> None:
+    async def _serve_and_register(self) -> None:
         await self._pause(self.vendor.start_seconds)
         before = len(self.registrations)
         await self._serve()
@@ -197,7 +200,7 @@ class Persona:
     def _reason_to_restart(self) -> float | None:
         """Return the delay until the plugin reacts to a change in the directory, or None without one."""
         kubelet = socket_identity(self._kubelet_socket)
-        if self.vendor.kubelet_new_seconds is not None and kubelet not in (None, self._seen):
+        if self.vendor.kubelet_new_seconds is not None and kubelet not in (None, self._last_kubelet):
             return self.vendor.kubelet_new_seconds
         if self._server and self._server.socket_lost:
             return self.vendor.socket_lost_seconds
@@ -213,10 +216,12 @@ class Persona:
         self._server = VendorServer(path)
         rpc.add_DevicePluginServicer_to_server(self.service, self._server.grpc)
         if self._registry:
-            serve_registry(self._server.grpc, self.service, self.endpoint, on_status=self._note)
+            serve_registry(
+                self._server.grpc, self.service, self.endpoint, on_status=self._record_registration
+            )
         await self._server.start()
 
-    def _note(self, outcome: Registered) -> None:
+    def _record_registration(self, outcome: Registered) -> None:
         self.registrations.append(outcome)
         self.changed.notify()
 
@@ -272,11 +277,11 @@ class Persona:
             await asyncio.gather(created, pause, return_exceptions=True)
 
     def _kubelet_is_new(self) -> bool | None:
-        return socket_identity(self._kubelet_socket) not in (None, self._seen) or None
+        return socket_identity(self._kubelet_socket) not in (None, self._last_kubelet) or None
 
     async def _try_to_register(self) -> Registered:
         await self.service.running.wait()
-        self._seen = socket_identity(self._kubelet_socket)
+        self._last_kubelet = socket_identity(self._kubelet_socket)
         request = pb.RegisterRequest(
             version="v1beta1",
             endpoint=self.endpoint,
@@ -290,7 +295,7 @@ class Persona:
             except aio.AioRpcError as error:
                 missing = error.code() is grpc.StatusCode.UNAVAILABLE
                 outcome = Registered.MISSING if missing else Registered.REFUSED
-        self._note(outcome)
+        self._record_registration(outcome)
         return outcome
 
     async def _send_lists(self) -> None:

@@ -71,7 +71,7 @@ class VendorService(rpc.DevicePluginServicer):
         self._streams: list[_Lists] = []
         self._handlers: list[_Lists] = []
         """The stream handlers that wait for a list, longest wait first. Their streams may be closed."""
-        self._doomed: Exit | None = None
+        self._exit_at_next_list: Exit | None = None
         self.ending = False
 
     @property
@@ -84,7 +84,7 @@ class VendorService(rpc.DevicePluginServicer):
         return tuple(self._devices.values())
 
     def new_process(self) -> None:
-        self._doomed = None
+        self._exit_at_next_list = None
         self.ending = False
         self._handlers.clear()
 
@@ -93,7 +93,7 @@ class VendorService(rpc.DevicePluginServicer):
         self.ending = False
         self._handlers = [handler for handler in self._handlers if handler in self._streams]
         if self.vendor.stream_closed_at_next_list:
-            self._doomed = self.vendor.stream_closed
+            self._exit_at_next_list = self.vendor.stream_closed
 
     def set_devices(self, devices: Sequence[Device]) -> None:
         self._devices = {one.id: one for one in devices}
@@ -116,8 +116,8 @@ class VendorService(rpc.DevicePluginServicer):
 
     def publish(self) -> None:
         """Send the current list. Some vendors' plugins crash instead if a stream was closed earlier."""
-        if self._doomed is not None:
-            self._on_death(self._doomed)
+        if self._exit_at_next_list is not None:
+            self._on_death(self._exit_at_next_list)
             return
         message = self._list()
         if not self.vendor.one_stream_per_list:
@@ -227,6 +227,6 @@ class VendorService(rpc.DevicePluginServicer):
             self.changed.notify()
             if not self.ending and (end := self.vendor.stream_closed):
                 if self.vendor.stream_closed_at_next_list:
-                    self._doomed = end
+                    self._exit_at_next_list = end
                 else:
                     self._on_death(end)

@@ -102,7 +102,7 @@ class World:
         running = self.machine.kubelet.pods
         if len(self.asked) + len(self.allowed) + len(self.stored) + len(running) < 7:
             yield 4, partial(self._rush, one(SHAPES))
-            yield 3, partial(self._ask, one(SHAPES), wait=0.001 if pick % 19 == 0 else 2.0)
+            yield 3, partial(self._request_new_pod, one(SHAPES), wait=0.001 if pick % 19 == 0 else 2.0)
             yield self.trouble, lambda: self._store(self._pod(one(SHAPES), excused=True))
         if self.calls:
             yield 14, partial(self._finish, pick % len(self.calls))
@@ -170,13 +170,13 @@ class World:
             self.skipped = self.disturbed = True
         return replace(pod, uid=PodUid(name), namespace="default", name=name)
 
-    def _ask(self, shape, *, wait):
+    def _request_new_pod(self, shape, *, wait):
         self._request(self._pod(shape), wait)
         self._sleep(0.002)
 
     def _rush(self, shape):
         """Request a turn while calls and bindings are quick."""
-        self._ask(shape, wait=2.0)
+        self._request_new_pod(shape, wait=2.0)
         while self.calls:
             self._finish()
         while self.allowed:

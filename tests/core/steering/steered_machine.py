@@ -104,8 +104,8 @@ class SteeredMachine(Machine):
 
     def at_rest(self) -> None:
         """Decide which topology to withhold while no pod is being admitted."""
-        state = self._known(self._seen())
-        self._take(
+        state = self._known(self._list_pods())
+        self._apply_decision(
             decision_at_rest(self.node, state, requests=self.requests, settings=self.settings),
             in_flight={},
         )
@@ -130,7 +130,7 @@ class SteeredMachine(Machine):
         if resource not in self.hardware.steerable:
             return
         granted = {resource: frozenset(ids)}
-        snapshot = self._seen(granted=granted)
+        snapshot = self._list_pods(granted=granted)
         admission = self._log.admission_for(self._list.entries, resource)
         pod = self._under_admission
         specs = Specs({(pod.namespace, pod.name): pod}) if self.with_specs else NO_SPECS
@@ -146,12 +146,12 @@ class SteeredMachine(Machine):
             withheld=self.withheld,
             state=self._known(snapshot),
         )
-        self._take(decided, in_flight=granted)
+        self._apply_decision(decided, in_flight=granted)
 
     def _known(self, snapshot):
         return known_state(self.node, snapshot, specs=NO_SPECS, unlisted={})
 
-    def _take(self, decided: Decided, *, in_flight) -> None:
+    def _apply_decision(self, decided: Decided, *, in_flight) -> None:
         self.decisions.append(decided)
         self.withheld = decided.decision.withheld
         for resource, table in self.tables.items():
@@ -167,7 +167,7 @@ class SteeredMachine(Machine):
                 ],
             )
 
-    def _seen(self, *, granted=None) -> Snapshot:
+    def _list_pods(self, *, granted=None) -> Snapshot:
         pods = [self._listed(pod) for pod in self.kubelet.pods.values()]
         if self._under_admission is not None:
             pods.append(self._listed(self._under_admission))
