@@ -35,7 +35,7 @@ class Api:
         return read_credentials(self._kubeconfig)
 
     def text(self, path: str) -> str:
-        return self._ask("GET", path, None, "").decode()
+        return self._request("GET", path, None, "").decode()
 
     def get(self, path: str) -> Json:
         return self._json("GET", path)
@@ -84,10 +84,10 @@ class Api:
     def _json(
         self, method: str, path: str, body: Mapping[str, object] | None = None, kind: str = "application/json"
     ) -> Json:
-        reply: Json = json.loads(self._ask(method, path, body, kind))
+        reply: Json = json.loads(self._request(method, path, body, kind))
         return reply
 
-    def _ask(self, method: str, path: str, body: Mapping[str, object] | None, kind: str) -> bytes:
+    def _request(self, method: str, path: str, body: Mapping[str, object] | None, kind: str) -> bytes:
         known = self._credentials
         request = urllib.request.Request(
             f"{known.server}{path}",

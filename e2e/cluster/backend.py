@@ -18,7 +18,7 @@ _PODS = "/api/v1/namespaces/default/pods"
 _DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 
 # Each container writes its cpuset, environment and devices to its log.
-_TELL = 'grep _allowed_list: /proc/self/status; env; find /dev -type c; echo "end of report"'
+_REPORT = 'grep _allowed_list: /proc/self/status; env; find /dev -type c; echo "end of report"'
 _END = "end of report"
 
 
@@ -210,7 +210,10 @@ class ClusterNodes:
 
 def _run_here(container: Json) -> None:
     ends = container.get("command") == [EXIT_COMMAND]
-    container |= {"image": IMAGE, "command": ["sh", "-c", _TELL if ends else f"{_TELL}; exec sleep infinity"]}
+    container |= {
+        "image": IMAGE,
+        "command": ["sh", "-c", _REPORT if ends else f"{_REPORT}; exec sleep infinity"],
+    }
 
 
 def _name(item: Json) -> str:

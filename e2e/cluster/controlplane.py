@@ -92,9 +92,9 @@ class ControlPlane:
         self._running[name] = Process(self._commands[name], self.folder / f"{name}.log")
 
     def wait_ready(self) -> None:
-        until(self._answers, "the API server to be ready", limit_seconds=90)
+        until(self._is_ready, "the API server to be ready", limit_seconds=90)
 
-    def _answers(self) -> bool:
+    def _is_ready(self) -> bool:
         for name, process in self._running.items():
             assert process.exit_code is None, f"{name} ended"
         try:

@@ -82,11 +82,11 @@ class LargeNode:
 
     def cpus(self, container: str) -> frozenset[int]:
         """Return the CPUs of a container, by its id."""
-        return parse_cpulist(self._told(container, "cpuset.cpus")) or ALL
+        return parse_cpulist(self._cgroup_value(container, "cpuset.cpus")) or ALL
 
     def first_cpus(self, container: str) -> frozenset[int]:
         """Return the CPUs that a container was started with."""
-        return parse_cpulist(self._told(container, "cpuset.first")) or ALL
+        return parse_cpulist(self._cgroup_value(container, "cpuset.first")) or ALL
 
     def has_started(self, container: str) -> bool:
         """Return whether runc was told to create the container, even if that failed."""
@@ -94,13 +94,13 @@ class LargeNode:
 
     def memory_nodes(self, container: str) -> str:
         """Return the NUMA nodes of a container's memory; empty for any."""
-        return self._told(container, "cpuset.mems")
+        return self._cgroup_value(container, "cpuset.mems")
 
     def quota(self, container: str) -> str:
         """Return a container's CFS quota in microseconds, or ``max``."""
-        return self._told(container, "cpu.max").partition(" ")[0] or "max"
+        return self._cgroup_value(container, "cpu.max").partition(" ")[0] or "max"
 
-    def _told(self, container: str, name: str) -> str:
+    def _cgroup_value(self, container: str, name: str) -> str:
         file = self.folder / "cgroups" / container / name
         return file.read_text().strip() if file.exists() else ""
 

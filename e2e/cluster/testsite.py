@@ -164,7 +164,9 @@ class Site:
 
     def wait_rolled_out(self) -> None:
         """Wait until one current daemon pod is Ready on each node, and each kubelet has every device."""
-        until(self._is_rolled_out, "the DaemonSets to be Ready", limit_seconds=120, detail=self._why)
+        until(
+            self._is_rolled_out, "the DaemonSets to be Ready", limit_seconds=120, detail=self._rollout_details
+        )
         for node in self.nodes:
             until(
                 node.has_all_devices,
@@ -182,7 +184,7 @@ class Site:
             and all(len(node.daemon_pods()) == 1 for node in self.nodes)
         )
 
-    def _why(self) -> object:
+    def _rollout_details(self) -> object:
         events = self.api.items(f"/api/v1/namespaces/{NAMESPACE}/events")
         return [
             *(f"{pod['metadata']['name']}: {_states(pod)}" for pod in self.api.items(DAEMON_PODS)),

@@ -44,7 +44,7 @@ class Agent:
     ) -> Outcome:
         """Run a command, and return its outcome even if it fails."""
         request = {"argv": argv, "seconds": seconds, "env": _assignments(env)}
-        return Outcome(**json.loads(self._ask("POST", "/run", request, limit_seconds=seconds + 5)))
+        return Outcome(**json.loads(self._request("POST", "/run", request, limit_seconds=seconds + 5)))
 
     def run(self, *argv: str, seconds: float = RUN_SECONDS) -> str:
         """Run a command that has to succeed; return its output."""
@@ -58,13 +58,13 @@ class Agent:
 
     def start(self, argv: Sequence[str], *, log: str, env: Mapping[str, str] | None = None) -> RemoteProcess:
         """Start a process in the background; its output is appended to ``log`` (a path in the guest)."""
-        reply = self._ask("POST", "/start", {"argv": argv, "log": log, "env": _assignments(env)})
+        reply = self._request("POST", "/start", {"argv": argv, "log": log, "env": _assignments(env)})
         return RemoteProcess(self, json.loads(reply)["pid"], log)
 
     def read(self, pattern: str) -> str:
         """Return the content of all files that match a shell pattern; empty without one."""
         try:
-            return self._ask("GET", f"/file?{urllib.parse.urlencode({'path': pattern})}").decode(
+            return self._request("GET", f"/file?{urllib.parse.urlencode({'path': pattern})}").decode(
                 errors="replace"
             )
         except FileNotFoundError:
@@ -72,15 +72,15 @@ class Agent:
 
     def write(self, path: str, content: str | bytes) -> None:
         """Replace a file; in /sys and /proc, write to it."""
-        self._ask("PUT", f"/file?{urllib.parse.urlencode({'path': path})}", content)
+        self._request("PUT", f"/file?{urllib.parse.urlencode({'path': path})}", content)
 
     def exit_code(self, pid: int) -> int | None:
-        return json.loads(self._ask("GET", f"/process?pid={pid}"))["code"]
+        return json.loads(self._request("GET", f"/process?pid={pid}"))["code"]
 
     def send_signal(self, pid: int, number: signal.Signals) -> None:
-        self._ask("POST", f"/signal?pid={pid}&number={int(number)}")
+        self._request("POST", f"/signal?pid={pid}&number={int(number)}")
 
-    def _ask(self, method: str, path: str, body: object = None, *, limit_seconds: float = 60) -> bytes:
+    def _request(self, method: str, path: str, body: object = None, *, limit_seconds: float = 60) -> bytes:
         connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=limit_seconds)
         with contextlib.closing(connection):
             content = body if isinstance(body, str | bytes | None) else json.dumps(body)

@@ -112,14 +112,14 @@ class Runtime:
         command = ["/payload/bin/containerd", "--config", "/etc/containerd.toml"]
         self._process = self._agent.start(command, log=log_path("containerd"))
         until(
-            self._answers,
+            self._responds,
             "containerd to answer",
             limit_seconds=90,
             every_seconds=0.5,
             detail=self._process.tail,
         )
 
-    def _answers(self) -> bool:
+    def _responds(self) -> bool:
         assert self._process is not None
         assert self._process.exit_code is None, f"containerd ended: {self._process.tail()}"
         # A killed containerd leaves its socket behind, so only a call shows that the new one is ready.
@@ -139,7 +139,7 @@ class GuestNode:
     process: RemoteProcess | None = None
     _created: set[str] = field(default_factory=set)
     _statuses: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    _asked_at: float = -inf
+    _fetched_at: float = -inf
 
     def start(self, options: KubeletOptions) -> None:
         """Start a kubelet, after removing the checkpoints of the previous one's managers."""
@@ -178,7 +178,7 @@ class GuestNode:
         assert self.process.exit_code is None, f"the kubelet ended: {self.process.tail()}"
         try:
             podresources.list_pods(self._pod_resources)
-            self._ask_pods()
+            self._fetch_pods()
         except (grpc.RpcError, OSError):
             return False
         return self.guest.agent.attempt("test", "-S", f"{STATE}/device-plugins/kubelet.sock").code == 0
@@ -209,12 +209,12 @@ class GuestNode:
     def _pods(self) -> Mapping[str, Mapping[str, Any]]:
         # Cache the response: ``harness.flows`` polls too often for a kubelet on an emulated CPU.
         now = time.monotonic()
-        if now >= self._asked_at + ASK_SECONDS:
-            self._statuses = _patiently(self._ask_pods)
-            self._asked_at = now
+        if now >= self._fetched_at + ASK_SECONDS:
+            self._statuses = _with_retries(self._fetch_pods)
+            self._fetched_at = now
         return self._statuses
 
-    def _ask_pods(self) -> dict[str, dict[str, Any]]:
+    def _fetch_pods(self) -> dict[str, dict[str, Any]]:
         url = f"http://127.0.0.1:{self.guest.ports[KUBELET_PORT]}/pods"
         with urllib.request.urlopen(url, timeout=10) as reply:
             items = json.load(reply).get("items") or []
@@ -225,16 +225,16 @@ class GuestNode:
         return f"127.0.0.1:{self.guest.ports[POD_RESOURCES_PORT]}"
 
     def held(self) -> dict[str, dict[str, Held]]:
-        pods = _patiently(lambda: podresources.list_pods(self._pod_resources))
+        pods = _with_retries(lambda: podresources.list_pods(self._pod_resources))
         return {name.removesuffix(f"-{NODE_NAME}"): held for name, held in pods.items()}
 
     def allocatable(self) -> dict[str, frozenset[str]]:
         """The healthy devices that the kubelet knows, per resource."""
-        return _patiently(lambda: podresources.allocatable_devices(self._pod_resources))
+        return _with_retries(lambda: podresources.allocatable_devices(self._pod_resources))
 
     def numa_nodes(self) -> dict[str, dict[str, tuple[int, ...]]]:
         """The NUMA nodes of each healthy device that the kubelet knows, per resource."""
-        return _patiently(lambda: podresources.allocatable_numa_nodes(self._pod_resources))
+        return _with_retries(lambda: podresources.allocatable_numa_nodes(self._pod_resources))
 
     def given(self, pod: str, container: str) -> Inside:
         """Return the container's own view, from the report in its log."""
@@ -293,7 +293,7 @@ class GuestNode:
         if self.process is None or self.process.exit_code is not None:
             return
         until(
-            lambda: not _patiently(self._ask_pods) and not self.held(),
+            lambda: not _with_retries(self._fetch_pods) and not self.held(),
             "the kubelet to forget all pods",
             limit_seconds=120,
             every_seconds=0.5,
@@ -309,7 +309,7 @@ def probe_manifest(pod: Pod) -> dict[str, Any]:
     return manifest
 
 
-def _patiently(ask: Callable[[], T]) -> T:
+def _with_retries(ask: Callable[[], T]) -> T:
     """Call a running kubelet, and retry after errors: on a busy guest, a single call may time out."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     while True:

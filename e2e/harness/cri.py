@@ -63,7 +63,7 @@ class _Container:
 
 
 @dataclass(slots=True)
-class _Book:
+class _State:
     """The runtime's whole state, protected by one lock."""
 
     lock: threading.RLock = field(default_factory=threading.RLock)
@@ -80,9 +80,9 @@ class StubRuntime:
         self, socket: Path, on_create: Callable[[str, pb.CreateContainerRequest], None] | None = None
     ) -> None:
         self.socket = socket
-        self._book = _Book(on_create=on_create)
+        self._state = _State(on_create=on_create)
         self._server = grpc.server(futures.ThreadPoolExecutor(8))
-        rpc.add_RuntimeServiceServicer_to_server(_Runtime(self._book), self._server)
+        rpc.add_RuntimeServiceServicer_to_server(_Runtime(self._state), self._server)
         rpc.add_ImageServiceServicer_to_server(StubImages(), self._server)
         self._server.add_insecure_port(f"unix:{socket}")
         self._server.start()
@@ -92,38 +92,38 @@ class StubRuntime:
 
     def created(self, pod: str, container: str) -> tuple[CreatedContainer, ...]:
         """Every creation of this container, oldest first."""
-        with self._book.lock:
-            return tuple(one for one in self._book.created if (one.pod, one.name) == (pod, container))
+        with self._state.lock:
+            return tuple(one for one in self._state.created if (one.pod, one.name) == (pod, container))
 
     def running(self, pod: str) -> frozenset[str]:
         """The names of the pod's containers that run now."""
-        with self._book.lock:
+        with self._state.lock:
             return frozenset(
                 one.config.metadata.name
-                for one in self._book.containers.values()
+                for one in self._state.containers.values()
                 if one.pod == pod and one.state == pb.CONTAINER_RUNNING
             )
 
     def crash(self, pod: str) -> None:
         """End the pod's containers as if their processes had been killed."""
-        with self._book.lock:
-            for container in self._book.containers.values():
+        with self._state.lock:
+            for container in self._state.containers.values():
                 if container.pod == pod:
                     _finish(container)
 
     def reset(self) -> None:
         """End all containers and sandboxes, as a runtime finds them after the machine's reset."""
-        with self._book.lock:
-            for container in self._book.containers.values():
+        with self._state.lock:
+            for container in self._state.containers.values():
                 _finish(container)
-            for sandbox in self._book.sandboxes.values():
+            for sandbox in self._state.sandboxes.values():
                 sandbox.state = pb.SANDBOX_NOTREADY
 
     def all_running(self) -> dict[str, frozenset[str]]:
         """Pod name -> the names of its containers that run now; pods without any are left out."""
         found: dict[str, set[str]] = {}
-        with self._book.lock:
-            for one in self._book.containers.values():
+        with self._state.lock:
+            for one in self._state.containers.values():
                 if one.state == pb.CONTAINER_RUNNING:
                     found.setdefault(one.pod, set()).add(one.config.metadata.name)
         return {pod: frozenset(names) for pod, names in found.items()}
@@ -138,8 +138,8 @@ def _text(value: str | bytes) -> str:
 
 
 class _Runtime(rpc.RuntimeServiceServicer):
-    def __init__(self, book: _Book) -> None:
-        self._book = book
+    def __init__(self, book: _State) -> None:
+        self._state = book
 
     # --- the runtime itself ---
 
@@ -162,27 +162,27 @@ class _Runtime(rpc.RuntimeServiceServicer):
 
     def RunPodSandbox(self, request, context):  # noqa: N802
         sandbox_id = uuid.uuid4().hex
-        with self._book.lock:
-            self._book.sandboxes[sandbox_id] = _Sandbox(request.config, time.time_ns())
+        with self._state.lock:
+            self._state.sandboxes[sandbox_id] = _Sandbox(request.config, time.time_ns())
         return pb.RunPodSandboxResponse(pod_sandbox_id=sandbox_id)
 
     def StopPodSandbox(self, request, context):  # noqa: N802
-        with self._book.lock:
-            if sandbox := self._book.sandboxes.get(request.pod_sandbox_id):
+        with self._state.lock:
+            if sandbox := self._state.sandboxes.get(request.pod_sandbox_id):
                 sandbox.state = pb.SANDBOX_NOTREADY
-                for one in self._book.containers.values():
+                for one in self._state.containers.values():
                     if one.sandbox_id == request.pod_sandbox_id:
                         _finish(one)
         return pb.StopPodSandboxResponse()
 
     def RemovePodSandbox(self, request, context):  # noqa: N802
-        with self._book.lock:
-            self._book.sandboxes.pop(request.pod_sandbox_id, None)
+        with self._state.lock:
+            self._state.sandboxes.pop(request.pod_sandbox_id, None)
         return pb.RemovePodSandboxResponse()
 
     def PodSandboxStatus(self, request, context):  # noqa: N802
-        with self._book.lock:
-            sandbox = self._book.sandboxes.get(request.pod_sandbox_id)
+        with self._state.lock:
+            sandbox = self._state.sandboxes.get(request.pod_sandbox_id)
         if sandbox is None:
             context.abort(grpc.StatusCode.NOT_FOUND, "no such sandbox")
         config = sandbox.config
@@ -202,7 +202,7 @@ class _Runtime(rpc.RuntimeServiceServicer):
 
     def ListPodSandbox(self, request, context):  # noqa: N802
         wanted = request.filter
-        with self._book.lock:
+        with self._state.lock:
             items = [
                 pb.PodSandbox(
                     id=sandbox_id,
@@ -212,7 +212,7 @@ class _Runtime(rpc.RuntimeServiceServicer):
                     labels=one.config.labels,
                     annotations=one.config.annotations,
                 )
-                for sandbox_id, one in self._book.sandboxes.items()
+                for sandbox_id, one in self._state.sandboxes.items()
                 if wanted.id in ("", sandbox_id)
                 and not (wanted.HasField("state") and wanted.state.state != one.state)
                 and _matches(one.config.labels, wanted.label_selector)
@@ -224,18 +224,18 @@ class _Runtime(rpc.RuntimeServiceServicer):
     def CreateContainer(self, request, context):  # noqa: N802
         container_id = uuid.uuid4().hex
         config = request.config
-        if self._book.on_create is not None:
-            self._book.on_create(container_id, request)
-        with self._book.lock:
-            sandbox = self._book.sandboxes[request.pod_sandbox_id].config
-            self._book.containers[container_id] = _Container(
+        if self._state.on_create is not None:
+            self._state.on_create(container_id, request)
+        with self._state.lock:
+            sandbox = self._state.sandboxes[request.pod_sandbox_id].config
+            self._state.containers[container_id] = _Container(
                 config,
                 request.pod_sandbox_id,
                 pod=sandbox.metadata.name,
                 log_directory=sandbox.log_directory,
                 created_at=time.time_ns(),
             )
-            self._book.created.append(
+            self._state.created.append(
                 CreatedContainer(
                     pod=sandbox.metadata.name,
                     name=config.metadata.name,
@@ -256,27 +256,27 @@ class _Runtime(rpc.RuntimeServiceServicer):
         return pb.CreateContainerResponse(container_id=container_id)
 
     def StartContainer(self, request, context):  # noqa: N802
-        with self._book.lock:
-            one = self._book.containers[request.container_id]
+        with self._state.lock:
+            one = self._state.containers[request.container_id]
             one.state, one.started_at = pb.CONTAINER_RUNNING, time.time_ns()
             if list(one.config.command) == [EXIT_COMMAND]:
                 _finish(one, exit_code=0)
         return pb.StartContainerResponse()
 
     def StopContainer(self, request, context):  # noqa: N802
-        with self._book.lock:
-            if one := self._book.containers.get(request.container_id):
+        with self._state.lock:
+            if one := self._state.containers.get(request.container_id):
                 _finish(one)
         return pb.StopContainerResponse()
 
     def RemoveContainer(self, request, context):  # noqa: N802
-        with self._book.lock:
-            self._book.containers.pop(request.container_id, None)
+        with self._state.lock:
+            self._state.containers.pop(request.container_id, None)
         return pb.RemoveContainerResponse()
 
     def ListContainers(self, request, context):  # noqa: N802
         wanted = request.filter
-        with self._book.lock:
+        with self._state.lock:
             containers = [
                 pb.Container(
                     id=container_id,
@@ -289,7 +289,7 @@ class _Runtime(rpc.RuntimeServiceServicer):
                     labels=one.config.labels,
                     annotations=one.config.annotations,
                 )
-                for container_id, one in self._book.containers.items()
+                for container_id, one in self._state.containers.items()
                 if wanted.id in ("", container_id)
                 and wanted.pod_sandbox_id in ("", one.sandbox_id)
                 and not (wanted.HasField("state") and wanted.state.state != one.state)
@@ -298,8 +298,8 @@ class _Runtime(rpc.RuntimeServiceServicer):
         return pb.ListContainersResponse(containers=containers)
 
     def ContainerStatus(self, request, context):  # noqa: N802
-        with self._book.lock:
-            one = self._book.containers.get(request.container_id)
+        with self._state.lock:
+            one = self._state.containers.get(request.container_id)
             if one is None:
                 context.abort(grpc.StatusCode.NOT_FOUND, "no such container")
             return pb.ContainerStatusResponse(

@@ -196,11 +196,13 @@ def _devices(rng: random.Random, machine: Machine) -> list[Scenario]:
         for node in machine.ids:
             number = rng.choice([0, 1, 2, 2, 4])
             if number:
-                _add_devices(entries, machine, resource, _place(rng, machine, node, without_topology), number)
+                _add_devices(
+                    entries, machine, resource, _draw_numa(rng, machine, node, without_topology), number
+                )
     return entries
 
 
-def _place(
+def _draw_numa(
     rng: random.Random, machine: Machine, node: int, without_topology: float
 ) -> int | list[int] | None:
     if rng.random() < without_topology:

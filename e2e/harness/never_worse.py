@@ -96,7 +96,7 @@ def try_seeds(program: Path, seeds: range, *, most_failures: int = 3) -> Steerin
     with ConformanceProcess(program) as process:
         for seed in seeds:
             case = steering_case(seed)
-            problems = _tried(process, case, tally)
+            problems = _try_case(process, case, tally)
             if problems:
                 small = _shrunk(process, case)
                 tally.failures.append(
@@ -107,7 +107,7 @@ def try_seeds(program: Path, seeds: range, *, most_failures: int = 3) -> Steerin
     return tally
 
 
-def _tried(process: ConformanceProcess, case: SteeringCase, tally: SteeringTally) -> list[str]:
+def _try_case(process: ConformanceProcess, case: SteeringCase, tally: SteeringTally) -> list[str]:
     tally.cases += 1
     trial = _Trial(process, case)
     decision = trial.decide()
@@ -163,9 +163,9 @@ class _Trial:
         self._hardware = _hardware(self._parsed)
         outcome = self._run([])
         self._refused = not all(one["admitted"] for one in outcome["steps"])
-        self._snapshot = self._look(outcome["steps"])
+        self._snapshot = self._daemon_snapshot(outcome["steps"])
         self._state = state_of(self._snapshot, cpu=managers.cpu, memory=managers.memory)
-        self.hidden = _taken(outcome) != self._shown()
+        self.hidden = _allocated_amounts(outcome) != self._listed_amounts()
 
     def _run(self, steps: Sequence[Scenario]) -> Outcome:
         """Return the outcome of the case's steps and then of these."""
@@ -174,7 +174,7 @@ class _Trial:
             raise _RefusedScenarioError(outcome["error"])
         return outcome
 
-    def _shown(self) -> dict[str, int]:
+    def _listed_amounts(self) -> dict[str, int]:
         """Return the allocated amounts that PodResources shows. A device of two NUMA nodes counts twice."""
         shown: Counter[str] = Counter()
         for pod in self._snapshot.pods:
@@ -193,7 +193,7 @@ class _Trial:
         """Yield a text for each harmed request and each wrong prediction."""
         units = [unit for request in self._case.tried for unit in request.units(self._node.scope)]
         units = list(dict.fromkeys(unit for unit in units if unit.containers))
-        if not self._is_told or not units:
+        if not self._is_state_visible or not units:
             return
         steers = decision.steers
         rounds = [_attempts(units, 0)]
@@ -206,14 +206,14 @@ class _Trial:
             if stock.prediction.reason.startswith(NO_ROOM):
                 # No scheduler would send the pod here, and the kubelet rejects it on any NUMA node.
                 continue
-            yield from self._wrong(unit, stock, {})
+            yield from self._mispredictions(unit, stock, {})
             if steers:
                 steered = self._seen(outcomes[number + len(units)])
-                yield from self._wrong(unit, steered, decision.withheld)
-                yield from self._worse(unit, stock, steered)
+                yield from self._mispredictions(unit, steered, decision.withheld)
+                yield from self._harms(unit, stock, steered)
 
     @property
-    def _is_told(self) -> bool:
+    def _is_state_visible(self) -> bool:
         """Whether PodResources shows enough of the state for an exact prediction.
 
         It does not if memory spans a group of NUMA nodes, in two cases. PodResources omits how the memory is
@@ -232,7 +232,7 @@ class _Trial:
             hidden = [device.id for device in shown if device.nodes != devices[device.id].nodes]
             yield {"withhold": {"resource": resource, "ids": hidden}}
 
-    def _wrong(self, unit: Request, seen: _Seen, withheld: Withheld) -> Iterator[str]:
+    def _mispredictions(self, unit: Request, seen: _Seen, withheld: Withheld) -> Iterator[str]:
         """Yield a text for each difference between the prediction and the kubelet's outcome."""
         assert isinstance(self._state, ManagersState)
         told = predict(self._node, self._state, unit, withheld=withheld)
@@ -252,7 +252,7 @@ class _Trial:
                 what = f"predicted {amount} aligned, kubelet {got.aligned}"
                 yield f"{unit}, withheld {withheld}: {resource}: {what}"
 
-    def _worse(self, unit: Request, stock: _Seen, steered: _Seen) -> Iterator[str]:
+    def _harms(self, unit: Request, stock: _Seen, steered: _Seen) -> Iterator[str]:
         self.requests += 1
         self.moved += stock.prediction.mask != steered.prediction.mask
         worse = harm(steered.prediction, instead_of=stock.prediction)
@@ -271,7 +271,7 @@ class _Trial:
         mask = None if affinity is None else mask_of(affinity)
         aligned: Counter[ResourceName] = Counter()
         everywhere: list[int] = []
-        for resource, home, amount in self._homes(containers):
+        for resource, home, amount in self._allocations(containers):
             aligned[resource] += amount if home & (mask or 0) else 0
             everywhere.append(home)
         one = any(all(home >> node & 1 for home in everywhere) for node in self._node.topology.nodes)
@@ -280,7 +280,7 @@ class _Trial:
         )
         return _Seen(prediction, on_one_node=one)
 
-    def _homes(self, containers: Sequence[Outcome]) -> Iterator[tuple[ResourceName, int, int]]:
+    def _allocations(self, containers: Sequence[Outcome]) -> Iterator[tuple[ResourceName, int, int]]:
         """Yield (resource, mask of the NUMA nodes, amount) of each CPU, memory block and device."""
         node_of = self._node.topology.node_of_cpu()
         for container in containers:
@@ -292,7 +292,7 @@ class _Trial:
                 for id_ in devices["ids"]:
                     yield resource, self._hardware[resource][id_].mask, 1
 
-    def _look(self, outcomes: Sequence[Outcome]) -> Snapshot:
+    def _daemon_snapshot(self, outcomes: Sequence[Outcome]) -> Snapshot:
         """Return what the daemon would know: PodResources, and its own grants to init containers."""
         pods = {one["pod"]: one["containers"] for one in outcomes if one["admitted"]}
         init = _init_containers(self._scenario["steps"])
@@ -345,7 +345,7 @@ def _attempts(units: Sequence[Request], number: int) -> list[Scenario]:
     return steps
 
 
-def _taken(outcome: Outcome) -> dict[str, int]:
+def _allocated_amounts(outcome: Outcome) -> dict[str, int]:
     """Return the amounts that the managers have allocated, by resource."""
     taken: Counter[str] = Counter()
     for node in outcome["node"]:

@@ -32,27 +32,27 @@ def list_pods(socket: Path | str) -> dict[str, dict[str, Held]]:
 
     ``socket`` is a path, or a gRPC target as a string.
     """
-    reply = _ask(socket, lambda stub: stub.List(pb.ListPodResourcesRequest(), timeout=5))
+    reply = _call(socket, lambda stub: stub.List(pb.ListPodResourcesRequest(), timeout=5))
     return {pod.name: {one.name: _held(one) for one in pod.containers} for pod in reply.pod_resources}
 
 
 def pod_keys(socket: Path | str) -> frozenset[tuple[str, str]]:
     """Return namespace and name of each pod that the kubelet lists."""
-    reply = _ask(socket, lambda stub: stub.List(pb.ListPodResourcesRequest(), timeout=5))
+    reply = _call(socket, lambda stub: stub.List(pb.ListPodResourcesRequest(), timeout=5))
     return frozenset((pod.namespace, pod.name) for pod in reply.pod_resources)
 
 
 def allocatable_devices(socket: Path | str) -> dict[str, frozenset[str]]:
     """Return the healthy device ids that the kubelet knows, per resource."""
     request = pb.AllocatableResourcesRequest()
-    reply = _ask(socket, lambda stub: stub.GetAllocatableResources(request, timeout=5))
+    reply = _call(socket, lambda stub: stub.GetAllocatableResources(request, timeout=5))
     return _by_resource(reply.devices)
 
 
 def allocatable_numa_nodes(socket: Path | str) -> dict[str, dict[str, tuple[int, ...]]]:
     """Return the NUMA nodes of each healthy device that the kubelet knows, per resource."""
     request = pb.AllocatableResourcesRequest()
-    reply = _ask(socket, lambda stub: stub.GetAllocatableResources(request, timeout=5))
+    reply = _call(socket, lambda stub: stub.GetAllocatableResources(request, timeout=5))
     found: dict[str, dict[str, tuple[int, ...]]] = {}
     for block in reply.devices:
         nodes = tuple(sorted(node.ID for node in block.topology.nodes))
@@ -63,7 +63,7 @@ def allocatable_numa_nodes(socket: Path | str) -> dict[str, dict[str, tuple[int,
 def shown_devices(socket: Path) -> dict[str, dict[str, frozenset[int]]]:
     """Return resource -> healthy device id -> the NUMA nodes that its plugin has told the kubelet."""
     request = pb.AllocatableResourcesRequest()
-    reply = _ask(socket, lambda stub: stub.GetAllocatableResources(request, timeout=5))
+    reply = _call(socket, lambda stub: stub.GetAllocatableResources(request, timeout=5))
     shown: dict[str, dict[str, frozenset[int]]] = {}
     for block in reply.devices:
         nodes = frozenset(node.ID for node in block.topology.nodes)
@@ -71,7 +71,7 @@ def shown_devices(socket: Path) -> dict[str, dict[str, frozenset[int]]]:
     return shown
 
 
-def _ask(socket: Path | str, call: Callable[[rpc.PodResourcesListerStub], T]) -> T:
+def _call(socket: Path | str, call: Callable[[rpc.PodResourcesListerStub], T]) -> T:
     target = socket if isinstance(socket, str) else f"unix:{socket}"
     # Use a new channel for each call: a reused one would wait out its backoff after a kubelet restart.
     with grpc.insecure_channel(target, options=CHANNEL_OPTIONS) as channel:
