@@ -156,7 +156,7 @@ def test_room_for_what_such_containers_ask_for_beside_it():
 def test_a_rest_that_tell_no_nodes_apart_change_nothing(rest):
     node = Node({0: {}, 1: {"nvidia.com/gpu": 2}}, gpu=4, vf=8)
     placement = node.place(VF, 1, strategy="most-allocated", rest=rest)
-    assert (nodes_of(placement.choice.mask), placement.asker.rest) == ((1,), {})
+    assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((1,), {})
 
 
 def test_the_containers_own_request_is_given_as_the_reason():
@@ -239,14 +239,14 @@ def test_memory_of_several_nodes_together_is_beside_devices_of_them_all():
     node.pods += (PodUse("default", "large", (ContainerUse("c", memory=(block,)),)),)
     rest = {MEMORY: 40 * GIB}
     placement = node.place(GPU, 3, strategy="none", rest=rest, requested={GPU, MEMORY})
-    assert (nodes_of(placement.choice.mask), placement.asker.rest) == ((0, 1), rest)
+    assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((0, 1), rest)
 
 
 def test_room_for_devices_counts_more_than_room_for_cpus():
     node = Node({0: {"nvidia.com/gpu": 4}, 1: {"cpu": 64}}, gpu=4, vf=8)
     rest = {GPU: 1, ResourceName("cpu"): 4}
     placement = node.place(VF, 1, strategy="none", rest=rest, requested=frozenset({VF, *rest}))
-    assert (nodes_of(placement.choice.mask), placement.asker.rest) == ((1,), {GPU: 1})
+    assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((1,), {GPU: 1})
 
 
 @pytest.mark.parametrize(
@@ -275,7 +275,7 @@ def test_cpus_that_no_node_has_free_leave_the_choice_to_the_strategy():
     node = Node({0: {"cpu": 64, "nvidia.com/gpu": 1}, 1: {"cpu": 64}}, gpu=4)
     rest = {ResourceName("cpu"): 4}
     placement = node.place(GPU, 1, strategy="most-allocated", rest=rest, requested=frozenset({GPU, *rest}))
-    assert (nodes_of(placement.choice.mask), placement.asker.rest) == ((0,), {})
+    assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((0,), {})
 
 
 def test_what_is_held_counts_more_than_what_may_come():

@@ -23,7 +23,15 @@ from numaplace.core.placement.matching import Network, best_followers
 from numaplace.core.placement.partners import Follows, Leads, Role, Spares, spots_of
 from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order, rank_devices
 from numaplace.core.placement.preference import Criterion
-from numaplace.core.placement.reasons import Asker, Candidate, MaskChoice, Near, Placement, PlacementOutcome
+from numaplace.core.placement.reasons import (
+    Asker,
+    Candidate,
+    MaskChoice,
+    MaskReasons,
+    Near,
+    Placement,
+    PlacementOutcome,
+)
 from numaplace.core.placement.together import Measure, Merits, highest, keep_together
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.compare import Rule
@@ -79,8 +87,8 @@ def place(
         offered = offered.difference(musts)
     if request.size >= len(offered) + len(musts):
         ids = (*musts, *index.ordered(offered))
-        asker = Asker(request.asker.held)
-        return Placement(ids, PlacementOutcome.ALL, options.strategy, asker=asker)
+        choice = MaskChoice(reasons=MaskReasons(request.asker.held))
+        return Placement(ids, PlacementOutcome.ALL, options.strategy, choice)
     musts = musts[: max(request.size, 0)]
 
     placer = partial(
@@ -134,8 +142,8 @@ class _Placer:
             return self.following(role)
         if is_open and (isinstance(role, Leads) or request.cpus or self._sets):
             return self.leading(role if isinstance(role, Leads) else Leads(), interrupt)
-        choice, asker = self.choose_mask(request.asker)
-        return self.placement(choice, asker, self.pick(choice))
+        choice = self.choose_mask(request.asker)
+        return self.placement(choice, self.pick(choice))
 
     def leading(self, role: Leads, interrupt: Interrupt) -> Placement:
         """Choose the NUMA nodes, rank their devices, and let the matcher take the best."""
@@ -166,21 +174,19 @@ class _Placer:
             asker = replace(asker, held=role.beside, rest=rest)
         if request.cpus:
             merits[Criterion.LOCAL_CPUS] = Near.CPUS, search.local_cpus
-        choice, asker = self.choose_mask(asker, merits)
+        choice = self.choose_mask(asker, merits)
         favored = self.pick(choice)
         ranked = [*favored.ids, *self._runners_up(choice, favored.ids)]
         if self._sets:
             best = max(search.best_sets(choice.mask or 0), key=lambda gpus: [one in gpus for one in ranked])
             picked = Picked(self._index.ordered(best.difference(self._musts)))
-            return self.placement(choice, asker, picked)
+            return self.placement(choice, picked)
         ids = search.best_of(ranked)
         if ids == favored.ids and _alike(request.own.by_port(favored.equals), role.networks):
-            return self.placement(choice, asker, favored)
+            return self.placement(choice, favored)
         # The partners mattered, so only the devices of the same port are equally good.
         same_port = next(there for there in pools.values() if ids[-1] in there)
-        return self.placement(
-            choice, asker, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, aim)
-        )
+        return self.placement(choice, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, aim))
 
     def _runners_up(self, choice: MaskChoice, favored: Sequence[DeviceId]) -> list[DeviceId]:
         """Rank the mask's other devices, for the case that the match rules out favored ones."""
@@ -200,7 +206,7 @@ class _Placer:
 
     def following(self, role: Follows) -> Placement:
         request, index = self._request, self._index
-        choice, asker = self.choose_mask(request.asker)
+        choice = self.choose_mask(request.asker)
         pools = self._pools(self._filling_order(choice.mask or 0))
         aligned = {port: ids for port, ids in pools.items() if port.mask & request.within}
         if sum(map(len, aligned.values())) + len(self._musts) >= request.size:
@@ -213,26 +219,26 @@ class _Placer:
         mask = index.mask_of((*self._musts, *picked.ids))
         if choice.mask and not all(port.mask & choice.mask for port in best):
             candidates = (Candidate(mask, preferred=True, score=0),)
-            choice = MaskChoice(mask, mask, Rule.PREFERRED, candidates, choice.offered)
-            asker = Asker(asker.held, requested=asker.requested, near=Near.PARTNERS)
+            reasons = MaskReasons(choice.reasons.allocated_mask, near=Near.PARTNERS)
+            choice = MaskChoice(mask, mask, Rule.PREFERRED, candidates, choice.offered, reasons)
         elif len({port.site for port in pools if port.mask & (choice.mask or 0)}) > 1:
             picked = replace(picked, near=Near.PARTNERS)
-        return self.placement(choice, asker, picked)
+        return self.placement(choice, picked)
 
-    def choose_mask(self, asker: Asker, merits: Merits | None = None) -> tuple[MaskChoice, Asker]:
+    def choose_mask(self, asker: Asker, merits: Merits | None = None) -> MaskChoice:
         """Compare the narrowest masks, and return the reasons for which some of them lost."""
         masks, scorer = self._fitting.masks, self._scorer
         if not masks:
-            return MaskChoice(), replace(asker, rest={}, cpus=0)
+            return MaskChoice(reasons=MaskReasons(asker.held))
         merits = dict(merits or {})
         if self._packs and self._request.own.links.cross_numa_nodes:
             # The plugin gives a later pod a bridge rather than a NUMA node, so packing those gains nothing.
             merits[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
-        together = keep_together(masks, asker, snapshot=self._snapshot, merits=merits)
+        preferred, reasons = keep_together(masks, asker, snapshot=self._snapshot, merits=merits)
         candidates = []
         for mask in masks:
             scores = scorer.scores(mask)
-            candidates.append(Candidate(mask, mask in together.masks, scorer.aggregate(scores), scores))
+            candidates.append(Candidate(mask, mask in preferred, scorer.aggregate(scores), scores))
         selection = select(
             (Hint(c.mask, c.preferred, c.score) for c in candidates),
             topology=self._topology,
@@ -242,10 +248,12 @@ class _Placer:
         )
         assert selection is not None  # noqa: S101 - there is at least one candidate and none is empty
         chosen, structural = selection.chosen.mask, selection.structural.mask
-        choice = MaskChoice(chosen, structural, selection.rule, tuple(candidates), self._fitting.offered)
+        choice = MaskChoice(
+            chosen, structural, selection.rule, tuple(candidates), self._fitting.offered, reasons
+        )
         if self._packs and selection.rule in (Rule.SCORE, Rule.LOWEST_ID) and selection.chosen.score:
             choice = self._best_fit(choice)
-        return choice, Asker(asker.held, together.rest, asker.requested, together.cpus, together.near)
+        return choice
 
     def _best_fit(self, choice: MaskChoice) -> MaskChoice:
         """Revise KEP-6007's choice: take the fewest free devices that suffice, and then spare the links.
@@ -306,10 +314,10 @@ class _Placer:
             spare=request.role.free if isinstance(request.role, Spares) else None,
         )
 
-    def placement(self, choice: MaskChoice, asker: Asker, picked: Picked) -> Placement:
+    def placement(self, choice: MaskChoice, picked: Picked) -> Placement:
         outcome = PlacementOutcome.NO_TOPOLOGY if choice.mask is None else PlacementOutcome.PLACED
         ids, strategy = (*self._musts, *picked.ids), self._scorer.options.strategy
-        return Placement(ids, outcome, strategy, choice, asker, equals=picked.equals, near=picked.near)
+        return Placement(ids, outcome, strategy, choice, equals=picked.equals, near=picked.near)
 
     def _filling_order(self, mask: int) -> Sequence[int]:
         nodes = nodes_of(mask)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from numaplace.core.model.names import DeviceId, ResourceName, Strategy
+from numaplace.core.model.names import Amounts, DeviceId, ResourceName, Strategy
 from numaplace.core.topology_manager.compare import Rule
 
 
@@ -67,14 +67,29 @@ class Asker:
     ``rest`` are the other resources, with amounts, that it has still to be given. ``requested`` are the names
     of all that it asks for, by its spec; ``None``: the spec is not known, and ``rest`` is what similar
     containers held. ``cpus`` is the mask of the NUMA nodes that its exclusive CPUs will come from; 0 if none
-    or unknown. ``near``: other masks lost because their devices match worse, or have fewer free CPUs.
+    or unknown.
     """
 
     held: int = 0
     rest: Mapping[ResourceName, int] = field(default_factory=dict)
     requested: frozenset[ResourceName] | None = None
     cpus: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class MaskReasons:
+    """The needs of the container that ruled out some candidates, before their scores were compared."""
+
+    allocated_mask: int = 0
+    """The NUMA nodes of the container's earlier devices. It is set even if it ruled out no candidate."""
+    lacking: Amounts = field(default_factory=dict)
+    """The container's pending amounts, if they are not free on some candidates."""
+    is_guess: bool = False
+    """Whether ``lacking`` was guessed from earlier containers, because the pod's spec is not known."""
+    cpu_mask: int = 0
+    """The NUMA nodes of the container's future exclusive CPUs, if some candidates are not among them."""
     near: Near | None = None
+    """Set if some candidates have a worse match of GPUs and NICs, fewer free CPUs, or worse links."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +104,7 @@ class MaskChoice:
     rule: Rule | None = None
     candidates: tuple[Candidate, ...] = ()
     offered: int = 0
+    reasons: MaskReasons = field(default_factory=MaskReasons)
 
     @property
     def score_decided(self) -> bool:
@@ -98,7 +114,7 @@ class MaskChoice:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The answer and its reasons. Of ``asker``, ``rest`` and ``cpus`` are what masks were passed over for.
+    """The answer and its reasons.
 
     The last of ``ids`` were picked among ``equals``, all equally good by NUMA and by their partners; empty:
     none was left over. ``near`` says what their place on the PCI bus was chosen for, if it mattered.
@@ -112,7 +128,6 @@ class Placement:
     outcome: PlacementOutcome
     strategy: Strategy
     choice: MaskChoice = MaskChoice()
-    asker: Asker = field(default_factory=Asker)
     equals: frozenset[DeviceId] = frozenset()
     by_vendor: bool = False
     near: Near | None = None
@@ -127,7 +142,7 @@ class Placement:
     @property
     def chose_nodes(self) -> bool:
         """Whether NUMA nodes were chosen, rather than taken from the container's other devices."""
-        follows = self.asker.held or self.asker.near is Near.PARTNERS
+        follows = self.choice.reasons.allocated_mask or self.choice.reasons.near is Near.PARTNERS
         return self.outcome is PlacementOutcome.PLACED and not follows
 
     @property

@@ -54,7 +54,7 @@ def scores_text(scores: Mapping[int, int]) -> str:
 def why(placement: Placement) -> str:
     """Return one sentence on why these devices, naming the losers and the scores that mattered."""
     sentence = _why(placement)
-    if placement.near is not None and placement.near is not placement.asker.near:
+    if placement.near is not None and placement.near is not placement.choice.reasons.near:
         sentence += NEAR[placement.near]
     if placement.moved_to is not None:
         cause = "the vendor plugin chose" if placement.by_vendor else "the least busy cards are on"
@@ -76,15 +76,15 @@ def pairs_text(pairs: Sequence[Pair], *, most: int = MAX_PAIRS) -> str:
 
 
 def _why(placement: Placement) -> str:
-    choice, asker = placement.choice, placement.asker
+    choice, reasons = placement.choice, placement.choice.reasons
     if placement.outcome is PlacementOutcome.ALL:
         return "all offered devices were requested"
     if placement.outcome is PlacementOutcome.NO_TOPOLOGY or choice.mask is None:
         return "the offered devices have no NUMA node"
     chosen = numa_text(choice.mask)
     others = [candidate for candidate in choice.candidates if candidate.mask != choice.mask]
-    if choice.rule is Rule.PREFERRED and asker.near and not (asker.rest or asker.cpus):
-        sentence = BEST_MASK[asker.near].format(chosen)
+    if choice.rule is Rule.PREFERRED and reasons.near and not (reasons.lacking or reasons.cpu_mask):
+        sentence = BEST_MASK[reasons.near].format(chosen)
     elif not others and choice.offered == choice.mask and width(choice.mask) == 1:
         # Nothing else is free, or the Topology Manager has chosen: the kubelet does not say which.
         sentence = f"the kubelet offered devices of {chosen} only"
@@ -93,14 +93,13 @@ def _why(placement: Placement) -> str:
         sentence = f"only {chosen}{together} can hold the request"
     elif choice.rule is Rule.SCORE:
         sentence = f"{placement.strategy}: {_scores(choice)}"
-    elif choice.rule is Rule.PREFERRED and asker.rest:
-        wanted = " and ".join(amount_text(name, amount) for name, amount in asker.rest.items())
-        known = asker.requested is not None
-        whose = "the container also requests" if known else "such containers also held"
+    elif choice.rule is Rule.PREFERRED and reasons.lacking:
+        wanted = " and ".join(amount_text(name, amount) for name, amount in reasons.lacking.items())
+        whose = "such containers also held" if reasons.is_guess else "the container also requests"
         sentence = f"{chosen} alone has {wanted} free too, which {whose}"
-    elif choice.rule is Rule.PREFERRED and asker.cpus:
+    elif choice.rule is Rule.PREFERRED and reasons.cpu_mask:
         sentence = f"beside the CPUs that the container will get: {chosen}"
-    elif choice.rule is Rule.PREFERRED and asker.held:
+    elif choice.rule is Rule.PREFERRED and reasons.allocated_mask:
         sentence = f"beside the container's other devices: {chosen}"
     else:
         sentence = _structural(choice)

@@ -3,29 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
 
 from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import Amounts, is_memory
 from numaplace.core.placement.preference import Criterion
-from numaplace.core.placement.reasons import Asker, Near
+from numaplace.core.placement.reasons import Asker, MaskReasons, Near
 from numaplace.core.state.snapshot import Snapshot
-
-
-@dataclass(frozen=True, slots=True)
-class Together:
-    """The masks that suit a container, and why the others were passed over.
-
-    ``rest`` is what they lack of what the container has still to be given, ``cpus`` the mask of the NUMA
-    nodes where its CPUs will be, unless all masks were equal in that. ``near`` names the first of the
-    ``merits`` by which they lost.
-    """
-
-    masks: Sequence[int]
-    rest: Amounts = field(default_factory=dict)
-    cpus: int = 0
-    near: Near | None = None
-
 
 Measure = Callable[[int], tuple[float, ...]]
 """Returns how well a mask meets a criterion; more is better."""
@@ -40,7 +23,7 @@ def keep_together(
     *,
     snapshot: Snapshot | None,
     merits: Merits,
-) -> Together:
+) -> tuple[Sequence[int], MaskReasons]:
     """Keep the best masks by each ``Criterion`` in turn. Resources without state do not count.
 
     Under the Topology Manager policy ``none``, the kubelet takes CPUs and memory without regard to the
@@ -82,7 +65,13 @@ def keep_together(
     if Criterion.ROOM_FOR_CPUS_AND_MEMORY in decisive:
         lacking = lacking | compute
     near = next((merits[criterion][0] for criterion in decisive if criterion in merits), None)
-    return Together(masks, lacking, cpus if Criterion.EXPECTED_CPUS in decisive else 0, near)
+    return masks, MaskReasons(
+        allocated_mask=held,
+        lacking=lacking,
+        is_guess=asker.requested is None,
+        cpu_mask=cpus if Criterion.EXPECTED_CPUS in decisive else 0,
+        near=near,
+    )
 
 
 def highest(masks: Sequence[int], measure: Measure) -> Sequence[int]:

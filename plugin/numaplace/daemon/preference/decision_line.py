@@ -30,7 +30,7 @@ def decision_line(
     ``degraded`` says what the decision lacked; ``now`` is by the snapshot's clock, in seconds.
     """
     requester, snapshot = question.requester or NOBODY, question.snapshot
-    choice, asker = placement.choice, placement.asker
+    choice, reasons = placement.choice, placement.choice.reasons
     shown = _shown(choice)
     return {
         "resource": ask.resource,
@@ -57,9 +57,9 @@ def decision_line(
             for candidate in shown
         ],
         "candidates_not_shown": len(choice.candidates) - len(shown),
-        "held": nodes_of(asker.held),
-        "rest": asker.rest,
-        "cpus": nodes_of(asker.cpus),
+        "held": nodes_of(reasons.allocated_mask),
+        "rest": reasons.lacking,
+        "cpus": nodes_of(reasons.cpu_mask),
         "near": placement.near,
         "pairs": [{"ids": pair.ids, "level": pair.level.label} for pair in pairs],
         "degraded": degraded,
