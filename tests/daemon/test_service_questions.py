@@ -77,7 +77,7 @@ class Decider:
 
     async def decide(self, ask):
         ids = fallback(ask.available, ask.must_include, ask.size)
-        self.node_state.answered(ask.resource, ids, requester=None, asked_at_seconds=ask.call.at_seconds)
+        self.node_state.answered(ask.resource, ids, attribution=None, asked_at_seconds=ask.call.at_seconds)
         return ids
 
 

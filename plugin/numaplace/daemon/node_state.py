@@ -11,11 +11,10 @@ from numaplace.core.model.located import LocatedResources
 from numaplace.core.model.names import DeviceId, Ids, IdsByResource, ResourceName
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.state.attribution import Specs
+from numaplace.core.state.attribution import Attribution, Specs
 from numaplace.core.state.claims import Claims
 from numaplace.core.state.ended_pods import EndedPods, Phases
 from numaplace.core.state.node_state import NodeState
-from numaplace.core.state.question import Requester
 from numaplace.util.subscribers import Subscribers
 
 
@@ -74,12 +73,16 @@ class NodeStateHolder:
         resource: ResourceName,
         ids: Sequence[DeviceId],
         *,
-        requester: Requester | None,
+        attribution: Attribution | None,
         asked_at_seconds: float,
     ) -> None:
         """Record a response to GetPreferredAllocation. A later Allocate of these ids is for the same pod."""
         self.now = self.now.answered(
-            resource, ids, requester=requester, asked_at_seconds=asked_at_seconds, now_seconds=self._clock()
+            resource,
+            ids,
+            attribution=attribution,
+            asked_at_seconds=asked_at_seconds,
+            now_seconds=self._clock(),
         )
 
     def granted(self, resource: ResourceName, ids: Sequence[DeviceId]) -> float:

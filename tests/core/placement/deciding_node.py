@@ -11,8 +11,8 @@ from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.decide import decide
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.partners import free_devices
-from numaplace.core.placement.reasons import Asker
 from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.view import NodeView
 from servers import distances_from, functions
 
@@ -67,12 +67,14 @@ class DecidingNode:
         self.facts = NodeFacts(view.topology, view.snapshot, view.located, resources, lambda _: {})
         self.calls, self._advance = [], None
 
-    def request(self, resource, size, *, rest=None, offered="", musts="", **more):
+    def request(self, resource, size, *, rest=None, offered="", musts="", free_cpus=None, **more):
         """``rest`` are the container's resources that are still to come. All free devices are the default."""
         offer = frozenset(offered.split()) or free_devices(self.facts.snapshot, resource)
-        asker = Asker(rest=rest or {}, requested=frozenset((resource, *(rest or ()))))
+        requester = Requester(rest=rest or {}, requested=frozenset((resource, *(rest or ()))), **more)
         required = tuple(musts.split())
-        return DeviceRequest(resource, offer.difference(required), required, size, asker, **more)
+        return DeviceRequest(
+            resource, offer.difference(required), required, size, requester, free_cpus=free_cpus or {}
+        )
 
     def decide(self, resource, size, *, respond=lambda _call: None, **more):
         steps, response = decide(self.request(resource, size, **more), self.facts, self._advance), None

@@ -10,8 +10,8 @@ from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.decide import decide
 from numaplace.core.placement.index import index_devices
-from numaplace.core.placement.reasons import Asker
 from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.view import NodeView
 
 GPU, COMPUTE, STORAGE = "example.com/gpu", "example.com/compute", "example.com/storage"
@@ -30,8 +30,8 @@ def test_a_resource_of_one_numa_node_does_not_undo_the_choice():
     rest, advance, offers = dict(LIMITS), None, []
     for name in IDS:
         offered, size = frozenset(id_ for id_ in devices[name] if id_[0] == "0"), rest.pop(name)
-        asker = Asker(rest=dict(rest), requested=frozenset(LIMITS))
-        steps = decide(DeviceRequest(name, offered, (), size, asker, pod, "main"), node, advance)
+        requester = Requester(pod=pod, container="main", rest=dict(rest), requested=frozenset(LIMITS))
+        steps = decide(DeviceRequest(name, offered, (), size, requester), node, advance)
         try:
             offers.append(sorted(next(steps).available))
             steps.send(offers[-1][-2:])

@@ -10,8 +10,9 @@ from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceB
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.place import PlacementRequest, place
-from numaplace.core.placement.reasons import Asker, PlacementOutcome
+from numaplace.core.placement.reasons import PlacementOutcome
 from numaplace.core.placement.text import why
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.snapshot import build_snapshot
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.core.topology_manager.weights import parse_weights
@@ -72,7 +73,7 @@ class Node:
         offered = set(self.devices[resource]) - snapshot.in_use(resource)
         return place(
             PlacementRequest(
-                offered if available is None else available, must_include, size, Asker(**asking)
+                offered if available is None else available, must_include, size, Requester(**asking)
             ),
             index=index_devices(self.devices[resource].values()),
             topology=self.topology,
@@ -132,7 +133,7 @@ def test_pytorch_ci_infra_696_packing_keeps_a_socket_whole():
 def test_the_second_resource_follows_the_first_one():
     node = Node({0: {}, 1: {"nvidia.com/gpu": 2}}, gpu=4, vf=8)
     alone = node.place(VF, 1, strategy="least-allocated")
-    following = node.place(VF, 1, strategy="least-allocated", held=mask_of([1]))
+    following = node.place(VF, 1, strategy="least-allocated", held_mask=mask_of([1]))
     assert (nodes_of(alone.choice.mask), nodes_of(following.choice.mask)) == ((0,), (1,))
     assert "beside the container's other devices: NUMA 1" in why(following)
 
@@ -261,13 +262,13 @@ def test_room_for_devices_counts_more_than_room_for_cpus():
 )
 def test_devices_go_where_the_cpus_will_be(cpus, asked, expected):
     node = Node({0: {"nvidia.com/gpu": 1}, 1: {}, 2: {}, 3: {"nvidia.com/gpu": 4}}, gpu=4)
-    placement = node.place(GPU, asked, strategy="most-allocated", cpus=mask_of(cpus))
+    placement = node.place(GPU, asked, strategy="most-allocated", cpu_mask=mask_of(cpus))
     assert nodes_of(placement.choice.mask) == expected
 
 
 def test_the_reason_names_the_cpus():
     node = Node({0: {"nvidia.com/gpu": 1}, 1: {}}, gpu=4)
-    placement = node.place(GPU, 1, strategy="most-allocated", cpus=mask_of([1]))
+    placement = node.place(GPU, 1, strategy="most-allocated", cpu_mask=mask_of([1]))
     assert why(placement) == "beside the CPUs that the container will get: NUMA 1"
 
 
@@ -280,13 +281,13 @@ def test_cpus_that_no_node_has_free_leave_the_choice_to_the_strategy():
 
 def test_what_is_held_counts_more_than_what_may_come():
     node = Node({0: {"nvidia.com/gpu": 4}, 1: {}}, gpu=4, vf=8)
-    placement = node.place(VF, 1, strategy="none", held=mask_of([0]), rest={GPU: 1})
+    placement = node.place(VF, 1, strategy="none", held_mask=mask_of([0]), rest={GPU: 1})
     assert nodes_of(placement.choice.mask) == (0,)
 
 
 def test_a_request_that_no_single_node_holds_stays_near_what_is_held():
     node = Node({0: {}, 1: {}, 2: {}}, vf=2)
-    placement = node.place(VF, 3, strategy="none", held=mask_of([2]))
+    placement = node.place(VF, 3, strategy="none", held_mask=mask_of([2]))
     assert nodes_of(placement.choice.mask) == (0, 2)
 
 
@@ -307,7 +308,7 @@ def test_devices_of_several_nodes_empty_the_fullest_first(strategy, expected):
 
 def test_fragmented_devices_still_stay_near_what_is_held():
     node = Node({n: {"nvidia.com/gpu": 3} for n in range(3)}, gpu=4)
-    placement = node.place(GPU, 2, strategy="none", held=mask_of([2]))
+    placement = node.place(GPU, 2, strategy="none", held_mask=mask_of([2]))
     assert nodes_of(placement.choice.mask) == (0, 2)
 
 
@@ -399,7 +400,7 @@ def test_any_request_gets_a_valid_answer(offered, musts, size, strategy, nodes, 
 
     def answer(order):
         return place(
-            PlacementRequest(order(offered | set(musts)), musts, size, Asker(held=held, rest=rest)),
+            PlacementRequest(order(offered | set(musts)), musts, size, Requester(held_mask=held, rest=rest)),
             index=index_devices(devices),
             topology=topology,
             snapshot=snapshot,

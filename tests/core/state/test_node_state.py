@@ -11,6 +11,7 @@ from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceB
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.attribution import NO_SPECS
 from numaplace.core.state.node_state import NodeState
+from numaplace.core.state.requester import Requester
 
 GPU = "example.com/gpu"
 DEVICES = [Device(f"g{number}", (number // 2,)) for number in range(4)]
@@ -26,24 +27,30 @@ def see(state, *pods, at=1.0, devices=()):
     return state.observed(Observation(pods, Allocatable(devices=devices), at))
 
 
-def question(state, *, fresh=True):
-    offered = frozenset(device.id for device in DEVICES)
-    return state.question(GPU, 1, offered=offered, specs=NO_SPECS, fresh=fresh)
+def attributed(state):
+    return state.attribute_preference(GPU, 1, specs=NO_SPECS)
+
+
+def requester_of(state, attribution):
+    return state.requester(GPU, 1, attribution=attribution, snapshot=state.snapshot())
 
 
 def test_nothing_is_in_use_before_the_first_list():
     assert START.snapshot() is None
-    assert question(START).requester is None
+    assert requester_of(START, attributed(START)) == Requester()
 
 
-def test_a_question_changes_nothing():
+def test_an_attribution_changes_nothing():
     state = see(START, pod("a"))
-    assert question(state).requester.pod == ("default", "a")
-    assert question(state) == question(state)
+    assert attributed(state).pod_key == ("default", "a")
+    assert attributed(state) == attributed(state)
 
 
-def test_an_older_list_does_not_tell_who_asks():
-    assert question(see(START, pod("a")), fresh=False).requester is None
+def test_without_an_attribution_nothing_is_known_of_the_container():
+    nic = DeviceBlock("example.com/nic", ("n0",))
+    state = see(START, PodUse("default", "a", (ContainerUse("main", (nic,)),)))
+    assert requester_of(state, attributed(state)).held == {"example.com/nic": {"n0"}}
+    assert requester_of(state, None) == Requester()
 
 
 @pytest.mark.parametrize(("has_nic", "rest"), [(False, {"example.com/nic": 1}), (True, {})])
@@ -51,13 +58,14 @@ def test_a_usual_companion_that_the_container_has_is_not_expected_again(has_nic,
     nics = [DeviceBlock("example.com/nic", (f"n{number}",)) for number in range(2)]
     earlier = PodUse("default", "a", (ContainerUse("main", (DeviceBlock(GPU, ("g0",)), nics[0])),))
     asking = PodUse("default", "b", (ContainerUse("main", (nics[1],) if has_nic else ()),))
-    assert question(see(see(START, earlier), earlier, asking, at=2.0)).rest == rest
+    state = see(see(START, earlier), earlier, asking, at=2.0)
+    assert requester_of(state, attributed(state)).rest == rest
 
 
 def test_an_answer_says_whose_the_grant_is_and_since_when_a_list_shows_it():
     state = see(START, pod("a"), at=1.0)
-    requester = question(state).requester
-    state = state.answered(GPU, ("g0",), requester=requester, asked_at_seconds=0.9, now_seconds=1.1)
+    attribution = attributed(state)
+    state = state.answered(GPU, ("g0",), attribution=attribution, asked_at_seconds=0.9, now_seconds=1.1)
     first = state.granted(GPU, ("g0",), now_seconds=1.2)
     assert (first.ledger.latest.pod, first.ledger.latest.shown_since_seconds) == (("default", "a"), 0.9)
     others = [
@@ -71,8 +79,8 @@ def test_an_answer_says_whose_the_grant_is_and_since_when_a_list_shows_it():
 
 def test_the_checkpoint_does_not_keep_the_grant_of_a_pod_that_ended_before_any_list_showed_it():
     state = see(START, pod("a"), at=1.0)
-    requester = question(state).requester
-    state = state.answered(GPU, ("g0",), requester=requester, asked_at_seconds=0.9, now_seconds=1.1)
+    attribution = attributed(state)
+    state = state.answered(GPU, ("g0",), attribution=attribution, asked_at_seconds=0.9, now_seconds=1.1)
     state = state.granted(GPU, ("g0",), now_seconds=1.2)
     state = state.written({GPU: frozenset({"g0"})}, since=state)
     assert see(state, pod("a"), at=2.0).unshown() == {GPU: {"g0"}}
@@ -162,7 +170,7 @@ def test_only_the_checkpoint_keeps_a_grant_to_a_killed_kubelet(checkpoint):
 def test_a_decision_made_for_a_kubelet_that_has_gone_breaks_nothing():
     """Its answer comes between the start of the next kubelet and its first, empty List."""
     state = see(START, pod("a"), pod("b", "g0"), at=1.0)
-    requester = question(see(state, pod("a"), pod("b", "g0"), pod("c"), at=2.0)).requester
+    attribution = attributed(see(state, pod("a"), pod("b", "g0"), pod("c"), at=2.0))
     state = state.kubelet_restarted(now_seconds=3.0)
-    state = state.answered(GPU, ("g1",), requester=requester, asked_at_seconds=1.5, now_seconds=3.0)
+    state = state.answered(GPU, ("g1",), attribution=attribution, asked_at_seconds=1.5, now_seconds=3.0)
     assert see(state, at=4.0).complete == set()

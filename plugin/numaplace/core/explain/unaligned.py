@@ -20,13 +20,13 @@ from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.decide import decide
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.partners import free_devices
-from numaplace.core.placement.reasons import Asker
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import LoadedKubelet
 from numaplace.core.prediction.request import Request
 from numaplace.core.prediction.state import ManagersState
 from numaplace.core.state.misaligned import misaligned_in
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.snapshot import Snapshot
 
 
@@ -72,8 +72,10 @@ def _devices(
     held_mask = 0
     for name, size in wanted.devices:
         rest = {other: amount for other, amount in wanted.total.items() if other not in (name, *held)}
-        asker = Asker(held_mask, rest, frozenset(wanted.total), cpus=beside)
-        ids = _chosen(DeviceRequest(name, free_devices(snapshot, name), (), size, asker, held=held), node)
+        requester = Requester(
+            requested=frozenset(wanted.total), rest=rest, held=held, held_mask=held_mask, cpu_mask=beside
+        )
+        ids = _chosen(DeviceRequest(name, free_devices(snapshot, name), (), size, requester), node)
         held[name] = frozenset(ids)
         for id_ in ids:
             device = devices[name][id_]

@@ -10,16 +10,14 @@ from numaplace.core.model.names import (
     Chooser,
     DeviceId,
     Ids,
-    IdsByResource,
     ResourceName,
 )
-from numaplace.core.model.pod import Pod
 from numaplace.core.model.sharing import Sharing
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.candidates import Fitting
 from numaplace.core.placement.index import DeviceIndex
-from numaplace.core.placement.reasons import Asker
 from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.util.deadline import Interrupt, never
 
@@ -62,8 +60,7 @@ class NodeFacts:
 class DeviceRequest:
     """The kubelet's call, and the container behind it as far as it is known.
 
-    ``offered`` is free of ``must_include``. ``held`` are the devices that the container already has,
-    ``pod_held`` those of the pod's containers by name, and ``reusable`` those left by its init containers.
+    ``offered`` is free of ``must_include``.
     ``within`` is the mask of the NUMA nodes that a strict policy confines it to; 0 for any. ``free_cpus``
     count by NUMA node, if exclusive CPUs follow the devices. ``fitting`` is the result of ``fitting_masks``,
     if the caller has it. A predicted call has the Topology Manager's ``affinity`` of the real one.
@@ -73,12 +70,7 @@ class DeviceRequest:
     offered: Ids
     must_include: tuple[DeviceId, ...]
     size: int
-    asker: Asker = field(default_factory=Asker)
-    pod: Pod | None = None
-    container: str | None = None
-    held: IdsByResource = field(default_factory=dict)
-    pod_held: Mapping[str, IdsByResource] = field(default_factory=dict)
-    reusable: IdsByResource = field(default_factory=dict)
+    requester: Requester = field(default_factory=Requester)
     within: int = 0
     affinity: int | None = None
     free_cpus: Mapping[int, int] = field(default_factory=dict)

@@ -43,9 +43,10 @@ class Advance:
 
     def answers(self, request: DeviceRequest) -> bool:
         def key(of: DeviceRequest) -> object:
-            return of.pod and of.pod.uid, of.container, of.resource, of.offered, of.must_include, of.size
+            pod, container = of.requester.pod, of.requester.container
+            return pod and pod.uid, container, of.resource, of.offered, of.must_include, of.size
 
-        return request.pod is not None and key(request) == key(self.request)
+        return request.requester.pod is not None and key(request) == key(self.request)
 
     def stands_for(self, predicted: DeviceRequest) -> bool:
         """Return whether to keep it. A resource of one NUMA node does not reveal the kubelet's affinity."""
@@ -88,13 +89,13 @@ def _is_one_containers(request: DeviceRequest) -> bool:
 
     The kubelet would never send that size, which may crash a vendor's plugin that could serve the pod.
     """
-    pod = request.pod
+    pod = request.requester.pod
     return pod is None or any(one.limits.get(request.resource) == request.size for one in pod.in_order)
 
 
 def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
     resource = node.resources[request.resource]
-    index, held = resource.index, request.held
+    index, held = resource.index, request.requester.held
     if leading := upcoming_request(request, node, own_leader(request, node)):
         # At their own call, they are matched with these devices, and so end up as well placed.
         planned = _place(leading, node, _planned_as(leading, node, resource), held=held).ids
@@ -120,7 +121,7 @@ def _planned_as(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> 
     if served is None:
         masks = node.masks(leading.resource)
         return Resource(index_devices(Device(one, nodes_of(masks[one])) for one in masks), follower.settings)
-    return Resource(served.index, follower.settings) if leading.asker.requested is None else served
+    return Resource(served.index, follower.settings) if leading.requester.requested is None else served
 
 
 def _with_nics_first(request: DeviceRequest, switch_ports: Ids) -> DeviceRequest:
@@ -133,29 +134,32 @@ def _with_nics_first(request: DeviceRequest, switch_ports: Ids) -> DeviceRequest
 
 
 def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: IdsByResource) -> Placement:
-    asker, settings, index = request.asker, served.settings, served.index
-    options, own = settings.options_for(request.pod), node.located.get(request.resource, NOT_LOCATED)
+    requester, settings, index = request.requester, served.settings, served.index
+    options, own = (
+        settings.options_for(request.requester.pod),
+        node.located.get(request.resource, NOT_LOCATED),
+    )
     role = role_of(
         request.resource,
         closeness=settings.closeness,
         located=node.located,
         held=held,
-        wanted=asker.rest,
+        wanted=requester.rest,
         offer=partial(predicted_offer, request, node),
         snapshot=node.snapshot,
-        spares=asker.requested is not None and options.strategy is not Strategy.NONE,
+        spares=requester.requested is not None and options.strategy is not Strategy.NONE,
     )
     if own.kind is DeviceKind.NIC and own.port_of and not index.grouped:
         # A vendor's plugin does not say which VFs share a PF.
         index = replace(index, group=own.port_of, grouped=True)
     if own.switch_ports:
         request = _with_nics_first(request, own.switch_ports)
-    wanted_cpus = asker.rest.get(CPU, 0) if request.free_cpus else 0
+    wanted_cpus = requester.rest.get(CPU, 0) if request.free_cpus else 0
     wanted = PlacementRequest(
         request.offered,
         request.must_include,
         request.size,
-        asker,
+        requester,
         freed_at=node.freed_at(request.resource),
         own=own,
         role=role,
@@ -172,7 +176,7 @@ def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: I
         options=options,
         interrupt=node.interrupt,
     )
-    heirs_size = asker.rest.get(request.resource, 0)
+    heirs_size = requester.rest.get(request.resource, 0)
     if heirs_size > request.size and own.kind is DeviceKind.GPU and own.sharing.whole:
         # A larger container must reuse these GPUs (``reuse``), so they are a part of its best set. On their
         # own, they would fill a gap, such as a GPU whose linked neighbor is in use.

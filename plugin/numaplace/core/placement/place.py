@@ -24,7 +24,6 @@ from numaplace.core.placement.partners import Follows, Leads, Role, Spares, spot
 from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order, rank_devices
 from numaplace.core.placement.preference import Criterion
 from numaplace.core.placement.reasons import (
-    Asker,
     Candidate,
     MaskChoice,
     MaskReasons,
@@ -33,6 +32,7 @@ from numaplace.core.placement.reasons import (
     PlacementOutcome,
 )
 from numaplace.core.placement.together import Measure, Merits, highest, keep_together
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.hint import Hint
@@ -58,7 +58,7 @@ class PlacementRequest:
     available: Collection[DeviceId]
     must_include: Collection[DeviceId]
     size: int
-    asker: Asker = field(default_factory=Asker)
+    requester: Requester = field(default_factory=Requester)
     freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
     own: Located = NOT_LOCATED
     role: Role = None
@@ -87,7 +87,7 @@ def place(
         offered = offered.difference(musts)
     if request.size >= len(offered) + len(musts):
         ids = (*musts, *index.ordered(offered))
-        choice = MaskChoice(reasons=MaskReasons(request.asker.held))
+        choice = MaskChoice(reasons=MaskReasons(request.requester.held_mask))
         return Placement(ids, PlacementOutcome.ALL, options.strategy, choice)
     musts = musts[: max(request.size, 0)]
 
@@ -126,7 +126,7 @@ class _Placer:
     ) -> None:
         self._request, self._offered, self._musts = request, offered, musts
         self._index, self._topology, self._snapshot = index, topology, snapshot
-        self._scorer = _Scorer(snapshot, options, request.asker.requested)
+        self._scorer = _Scorer(snapshot, options, request.requester.requested)
         self._packs = options.strategy is Strategy.MOST_ALLOCATED
         self._fitting = request.fitting or fitting_masks(
             request.available, request.must_include, request.size, index=index, topology=topology
@@ -142,7 +142,7 @@ class _Placer:
             return self.following(role)
         if is_open and (isinstance(role, Leads) or request.cpus or self._sets):
             return self.leading(role if isinstance(role, Leads) else Leads(), interrupt)
-        choice = self.choose_mask(request.asker)
+        choice = self.choose_mask(request.requester)
         return self.placement(choice, self.pick(choice))
 
     def leading(self, role: Leads, interrupt: Interrupt) -> Placement:
@@ -160,21 +160,21 @@ class _Placer:
             interrupt=interrupt,
             sets=self._sets,
         )
-        is_waiting = any(name in request.asker.rest for name in role.followers)
+        is_waiting = any(name in request.requester.rest for name in role.followers)
         aim = Near.FREE_PARTNERS if is_waiting else Near.PARTNERS if role.networks else Near.CPUS
         merits: dict[Criterion, tuple[Near, Measure]] = {}
-        asker = request.asker
+        requester = request.requester
         if role.required:
             # The match judges the followers, wherever they are. Its worth has all criteria up to SAME_SWITCH.
             merits[Criterion.GPUDIRECT_REACH] = (
                 aim,
                 lambda mask: (is_subset(mask, request.within), search.worth(mask)),
             )
-            rest = {name: amount for name, amount in asker.rest.items() if name not in role.followers}
-            asker = replace(asker, held=role.beside, rest=rest)
+            rest = {name: amount for name, amount in requester.rest.items() if name not in role.followers}
+            requester = replace(requester, held_mask=role.beside, rest=rest)
         if request.cpus:
             merits[Criterion.LOCAL_CPUS] = Near.CPUS, search.local_cpus
-        choice = self.choose_mask(asker, merits)
+        choice = self.choose_mask(requester, merits)
         favored = self.pick(choice)
         ranked = [*favored.ids, *self._runners_up(choice, favored.ids)]
         if self._sets:
@@ -206,7 +206,7 @@ class _Placer:
 
     def following(self, role: Follows) -> Placement:
         request, index = self._request, self._index
-        choice = self.choose_mask(request.asker)
+        choice = self.choose_mask(request.requester)
         pools = self._pools(self._filling_order(choice.mask or 0))
         aligned = {port: ids for port, ids in pools.items() if port.mask & request.within}
         if sum(map(len, aligned.values())) + len(self._musts) >= request.size:
@@ -225,16 +225,16 @@ class _Placer:
             picked = replace(picked, near=Near.PARTNERS)
         return self.placement(choice, picked)
 
-    def choose_mask(self, asker: Asker, merits: Merits | None = None) -> MaskChoice:
+    def choose_mask(self, requester: Requester, merits: Merits | None = None) -> MaskChoice:
         """Compare the narrowest masks, and return the reasons for which some of them lost."""
         masks, scorer = self._fitting.masks, self._scorer
         if not masks:
-            return MaskChoice(reasons=MaskReasons(asker.held))
+            return MaskChoice(reasons=MaskReasons(requester.held_mask))
         merits = dict(merits or {})
         if self._packs and self._request.own.links.cross_numa_nodes:
             # The plugin gives a later pod a bridge rather than a NUMA node, so packing those gains nothing.
             merits[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
-        preferred, reasons = keep_together(masks, asker, snapshot=self._snapshot, merits=merits)
+        preferred, reasons = keep_together(masks, requester, snapshot=self._snapshot, merits=merits)
         candidates = []
         for mask in masks:
             scores = scorer.scores(mask)

@@ -60,23 +60,6 @@ class Candidate:
 
 
 @dataclass(frozen=True, slots=True)
-class Asker:
-    """What is known of the container that asks, as far as it matters.
-
-    ``held`` is the mask of NUMA nodes that it has devices on already; 0 if none or unknown.
-    ``rest`` are the other resources, with amounts, that it has still to be given. ``requested`` are the names
-    of all that it asks for, by its spec; ``None``: the spec is not known, and ``rest`` is what similar
-    containers held. ``cpus`` is the mask of the NUMA nodes that its exclusive CPUs will come from; 0 if none
-    or unknown.
-    """
-
-    held: int = 0
-    rest: Mapping[ResourceName, int] = field(default_factory=dict)
-    requested: frozenset[ResourceName] | None = None
-    cpus: int = 0
-
-
-@dataclass(frozen=True, slots=True)
 class MaskReasons:
     """The needs of the container that ruled out some candidates, before their scores were compared."""
 

@@ -28,35 +28,36 @@ def with_heirs(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
     for heir in heirs:
         wanted.update({name: n for name, n in heir.limits.items() if name in node.located})
     del wanted[request.resource]
-    as_heir = replace(request, container=heirs[0].name, asker=replace(request.asker, rest=wanted))
-    team = with_team(as_heir, node)
-    larger = Counter(request.asker.rest) | Counter(team.asker.rest)
+    as_heir = replace(request, requester=replace(request.requester, container=heirs[0].name, rest=wanted))
+    team = with_team(as_heir, node).requester
+    larger = Counter(request.requester.rest) | Counter(team.rest)
     if (most := max(heir.limits[request.resource] for heir in heirs)) > request.size:
         # That heir adds devices to these, so their NUMA nodes need room for all of them.
         larger[request.resource] = most
-    return replace(request, held=team.held, asker=replace(request.asker, rest=dict(larger)))
+    return replace(request, requester=replace(request.requester, held=team.held, rest=dict(larger)))
 
 
 def with_reused(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
     """Return the request as if its container already held the other devices that it will reuse."""
-    for name, ids in request.reusable.items():
-        wanted = request.asker.rest.get(name)
+    for name, ids in request.requester.reusable.items():
+        wanted = request.requester.rest.get(name)
         if wanted and wanted == len(ids):
             request = beside(request, name, tuple(ids), node)
         elif wanted:
             # Only their NUMA nodes count here. ``predicted_offer`` has the devices.
             mask = union_of(node.masks(name).get(device, 0) for device in ids)
-            request = replace(request, asker=replace(request.asker, held=request.asker.held | mask))
+            mask |= request.requester.held_mask
+            request = replace(request, requester=replace(request.requester, held_mask=mask))
     return request
 
 
 def _heirs(request: DeviceRequest) -> Iterator[Container]:
     """Yield the lasting containers that take over the call's devices; none unless an init container calls."""
-    left = 0
-    for container in request.pod.in_order if request.pod else ():
+    pod, left = request.requester.pod, 0
+    for container in pod.in_order if pod else ():
         amount = container.limits.get(request.resource, 0)
         if container.kind is ContainerKind.INIT:
-            if container.name == request.container:
+            if container.name == request.requester.container:
                 left = request.size
         elif amount and left > 0:
             yield container

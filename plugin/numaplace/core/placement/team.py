@@ -18,16 +18,17 @@ from numaplace.core.placement.call import DeviceRequest, NodeFacts
 
 def with_team(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
     """Return the request as if its container also had, and requested, the devices of its team."""
-    if request.pod is None or request.container is None:
+    requester = request.requester
+    if requester.pod is None or requester.container is None:
         return request
     closeness = node.resources[request.resource].settings.closeness
-    held, rest = dict(request.held), dict(request.asker.rest)
-    for container, name in _team_of(request.pod, request.container, closeness, kinds_of(node.located)):
-        if ids := request.pod_held.get(container.name, {}).get(name):
+    held, rest = dict(requester.held), dict(requester.rest)
+    for container, name in _team_of(requester.pod, requester.container, closeness, kinds_of(node.located)):
+        if ids := requester.pod_held.get(container.name, {}).get(name):
             held[name] = held.get(name, NO_IDS) | ids
         elif name != request.resource:
             rest[name] = rest.get(name, 0) + container.limits[name]
-    return replace(request, held=held, asker=replace(request.asker, rest=rest))
+    return replace(request, requester=replace(requester, held=held, rest=rest))
 
 
 def _team_of(

@@ -7,7 +7,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import Amounts, is_memory
 from numaplace.core.placement.preference import Criterion
-from numaplace.core.placement.reasons import Asker, MaskReasons, Near
+from numaplace.core.placement.reasons import MaskReasons, Near
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.snapshot import Snapshot
 
 Measure = Callable[[int], tuple[float, ...]]
@@ -19,7 +20,7 @@ Merits = Mapping[Criterion, tuple[Near, Measure]]
 
 def keep_together(
     masks: Sequence[int],
-    asker: Asker,
+    requester: Requester,
     *,
     snapshot: Snapshot | None,
     merits: Merits,
@@ -31,10 +32,10 @@ def keep_together(
     the kubelet takes it from several NUMA nodes together, and one of them is outside the mask.
     docs/internals/results.md has the effect.
     """
-    held, cpus = asker.held, asker.cpus
+    held, cpus = requester.held_mask, requester.cpu_mask
     tallies, states = (snapshot.tallies, snapshot.device_states) if snapshot else ({}, {})
     groups = snapshot.memory_groups if snapshot else ()
-    known = {name: amount for name, amount in asker.rest.items() if name in tallies}
+    known = {name: amount for name, amount in requester.rest.items() if name in tallies}
     devices = {name: amount for name, amount in known.items() if name in states}
     compute = {name: amount for name, amount in known.items() if name not in devices}
     memory = {name: amount for name, amount in compute.items() if is_memory(name)}
@@ -68,7 +69,7 @@ def keep_together(
     return masks, MaskReasons(
         allocated_mask=held,
         lacking=lacking,
-        is_guess=asker.requested is None,
+        is_guess=requester.requested is None,
         cpu_mask=cpus if Criterion.EXPECTED_CPUS in decisive else 0,
         near=near,
     )

@@ -12,25 +12,24 @@ from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts
 from numaplace.core.placement.partners import free_devices
-from numaplace.core.placement.reasons import Asker
 
 
 def vendors_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
     """Return the container's resource that a vendor's plugin may put anywhere; of several, the GPUs."""
-    if request.asker.requested is None:
+    if request.requester.requested is None:
         return None
 
     def rank(name: ResourceName) -> tuple[bool, ResourceName]:
         return node.located.get(name, NOT_LOCATED).kind is not DeviceKind.GPU, name
 
-    names = (request.asker.requested | request.asker.rest.keys()) & node.resources.keys()
+    names = (request.requester.requested | request.requester.rest.keys()) & node.resources.keys()
     return min((name for name in names if node.resources[name].leads), key=rank, default=None)
 
 
 def own_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
     """Return a resource that is still to come, and leads the request's."""
     closeness, kinds = node.resources[request.resource].settings.closeness, kinds_of(node.located)
-    upcoming = closeness.partners_of(request.resource, kinds).keys() & request.asker.rest.keys()
+    upcoming = closeness.partners_of(request.resource, kinds).keys() & request.requester.rest.keys()
     return min((name for name in upcoming if closeness.leads(name, request.resource, kinds)), default=None)
 
 
@@ -38,30 +37,31 @@ def upcoming_request(
     request: DeviceRequest, node: NodeFacts, resource: ResourceName | None
 ) -> DeviceRequest | None:
     """Predict the kubelet's call for another resource; ``None`` if no such call can still come."""
-    asker = request.asker
-    if resource is None or resource == request.resource or resource not in asker.rest:
+    requester = request.requester
+    if resource is None or resource == request.resource or resource not in requester.rest:
         return None
-    size = asker.rest[resource]
+    size = requester.rest[resource]
     forced, offered = predicted_offer(request, node, resource, size)
     if len(forced) + len(offered) < size:
         return None
-    rest = {name: amount for name, amount in asker.rest.items() if name != resource}
-    asker, name = replace(asker, rest={**rest, request.resource: request.size}), request.container
-    if request.pod is not None and asker.requested is not None and resource not in asker.requested:
+    rest = {name: amount for name, amount in requester.rest.items() if name != resource}
+    requester = replace(requester, rest={**rest, request.resource: request.size})
+    if requester.pod is not None and requester.requested is not None and resource not in requester.requested:
         # Another container of the team requests it, with its own CPUs.
-        other = [one for one in request.pod.in_order if resource in one.limits][-1]
-        own = amounts_of(request.pod, other)
-        rest = {one: amount for one, amount in asker.rest.items() if one in node.located} | own
+        other = [one for one in requester.pod.in_order if resource in one.limits][-1]
+        own = amounts_of(requester.pod, other)
+        rest = {one: amount for one, amount in requester.rest.items() if one in node.located} | own
         del rest[resource]
-        asker, name = Asker(rest=rest, requested=frozenset(own)), other.name
+        requester = replace(
+            requester, container=other.name, requested=frozenset(own), rest=rest, held_mask=0, cpu_mask=0
+        )
     return replace(
         request,
         resource=resource,
-        container=name,
         offered=offered,
         must_include=tuple(sorted(forced)),
         size=size,
-        asker=asker,
+        requester=requester,
         affinity=_affinity(request, node),
         fitting=None,
     )
@@ -75,7 +75,7 @@ def predicted_offer(
     It follows ``core.managers.devices``: devices of init containers first, then those of the Topology
     Manager's NUMA nodes, which this call's offer reveals if it leaves out the free devices of others.
     """
-    forced = frozenset(sorted(request.reusable.get(resource, NO_IDS))[:size])
+    forced = frozenset(sorted(request.requester.reusable.get(resource, NO_IDS))[:size])
     if len(forced) == size:
         return forced, NO_IDS
     free = free_devices(node.snapshot, resource) - forced
@@ -91,7 +91,7 @@ def _affinity(request: DeviceRequest, node: NodeFacts) -> int:
     if request.affinity is not None:
         return request.affinity
     masks = node.masks(request.resource)
-    aligned = frozenset(request.must_include) - request.reusable.get(request.resource, NO_IDS)
+    aligned = frozenset(request.must_include) - request.requester.reusable.get(request.resource, NO_IDS)
     others = free_devices(node.snapshot, request.resource) - (aligned or request.offered)
     if not others:
         return 0
@@ -103,14 +103,14 @@ def beside(
     request: DeviceRequest, leader: ResourceName, ids: Sequence[DeviceId], node: NodeFacts
 ) -> DeviceRequest:
     """Return the request as if the container already held the devices chosen in advance."""
-    masks = node.masks(leader)
-    chosen = {leader: request.held.get(leader, NO_IDS).union(ids)}
-    asker = replace(
-        request.asker,
-        held=request.asker.held | union_of(masks.get(device, 0) for device in ids),
-        rest={name: amount for name, amount in request.asker.rest.items() if name != leader},
+    masks, before = node.masks(leader), request.requester
+    requester = replace(
+        before,
+        held={**before.held, leader: before.held.get(leader, NO_IDS).union(ids)},
+        held_mask=before.held_mask | union_of(masks.get(device, 0) for device in ids),
+        rest={name: amount for name, amount in before.rest.items() if name != leader},
     )
-    return replace(request, asker=asker, held={**request.held, **chosen})
+    return replace(request, requester=requester)
 
 
 def on_nodes(ids: Ids, mask: int, masks: Mapping[DeviceId, int]) -> Ids:

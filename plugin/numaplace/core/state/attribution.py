@@ -58,6 +58,12 @@ class Attribution:
     later: Amounts | None = None
     likely: str = ""
 
+    @property
+    def pod_key(self) -> PodKey | None:
+        """The pod's namespace and name. They can be known from the List alone, without the spec ``pod``."""
+        listed = self.admission.pod
+        return listed.key if listed else None
+
     def holding(self, claimed: Collection[DeviceBlock]) -> Attribution:
         """Count claimed devices as requested and held. An extended resource may be served by a claim."""
         amounts = {name: len(ids) for name, ids in ids_by_resource(claimed).items()}

@@ -11,10 +11,10 @@ from typing import Any
 
 from numaplace.core.model.device import Device, DeviceTable
 from numaplace.core.model.located import NOT_LOCATED, LocatedResources, locate, relocate
-from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, PodKey, ResourceName
+from numaplace.core.model.names import NO_IDS, Amounts, DeviceId, Ids, IdsByResource, PodKey, ResourceName
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.pod import Pod
-from numaplace.core.model.podresources import ContainerUse
+from numaplace.core.model.podresources import ContainerUse, DeviceBlock, ids_by_resource
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.admission import UnderAdmission, holding_container
 from numaplace.core.state.attribution import (
@@ -29,7 +29,7 @@ from numaplace.core.state.ledger import Grant, GrantLedger
 from numaplace.core.state.list_change import ListChange
 from numaplace.core.state.pod_logs import PodLogs
 from numaplace.core.state.pod_totals import ContributionCache
-from numaplace.core.state.question import Question, Requester
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.reserved_cpus import without_reserved_cpus
 from numaplace.core.state.snapshot import Snapshot, build_snapshot
 from numaplace.core.state.suspects import narrowed
@@ -53,7 +53,7 @@ class NodeState:
     ``devices`` are those of our resources, and ``located`` classifies these and all other resources.
     Resources ``elsewhere`` are configured as ours, but served by another plugin. ``unasked`` counts, by
     resource, the Lists since our last Allocate in which more of our devices were in use. ``listed`` is the
-    latest List. ``claims`` are the DRA devices, which only the snapshot of a ``question`` includes.
+    latest List. ``claims`` are the DRA devices, which ``snapshot`` leaves out.
 
     States with equal ``version`` have equal snapshots, except for the time of the List.
     """
@@ -156,17 +156,17 @@ class NodeState:
         resource: ResourceName,
         ids: Sequence[DeviceId],
         *,
-        requester: Requester | None,
+        attribution: Attribution | None,
         asked_at_seconds: float,
         now_seconds: float,
     ) -> NodeState:
         logs = self.logs
-        if requester is not None:
+        if attribution is not None:
             admission = logs.admission.decided(
-                requester.attribution.admission, self.listed.entries, now_seconds=now_seconds
+                attribution.admission, self.listed.entries, now_seconds=now_seconds
             )
             logs = replace(logs, admission=admission)
-        pod, spec = (requester.pod, requester.attribution.pod) if requester else (None, None)
+        pod, spec = (attribution.pod_key, attribution.pod) if attribution else (None, None)
         may_reuse = bool(spec and spec.init_containers)
         ledger = self.ledger.answered(
             resource, ids, asked_at_seconds=asked_at_seconds, pod=pod, may_reuse=may_reuse
@@ -299,37 +299,57 @@ class NodeState:
     def candidates(self, resource: ResourceName) -> Collection[PodKey]:
         return self._asking(resource, self.ledger.latest).candidates
 
-    def question(
-        self, resource: ResourceName, size: int, *, offered: Ids, specs: Specs, fresh: bool
-    ) -> Question:
-        """Return what is known of a GetPreferredAllocation.
+    def attribute_preference(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
+        """Return the pod and container of a GetPreferredAllocation call, as far as they can be inferred.
 
-        ``fresh``: the List is newer than the call. An older one may lack the pod under admission.
+        The latest List must have been sent after the call began. An older one may lack the pod.
         """
-        snapshot = self.snapshot(offered={resource: offered})
-        requester, request = None, None
-        if fresh and snapshot is not None:
-            latest = self.ledger.latest
-            attribution = attribute(
-                self._asking(resource, latest), resource, size, specs=specs, is_preference=True
-            )
-            container = attributed_container(attribution)
-            if container is None:
-                container = holding_container(attribution.admission, resource, latest=latest)
-            snapshot = self.claims.counted_in(snapshot)
-            if attribution.pod and (claimed := self.claims.of(attribution.pod.key, attribution.likely)):
-                container = container or ContainerUse(attribution.likely)
-                container = replace(container, devices=(*container.devices, *claimed))
-                attribution = attribution.holding(claimed)
-            held = 0 if container is None else snapshot.container_mask(container)
-            requester, request = Requester(attribution, held, container), attribution.request
-        if request is not None:
-            return Question(self.topology, snapshot, requester, attribution.rest)
-        has = requester.devices if requester else {}
-        usual = self.logs.companions.companions(resource, size)
-        return Question(
-            self.topology, snapshot, requester, {name: usual[name] for name in usual if name not in has}
+        admission = self._asking(resource, self.ledger.latest)
+        attribution = attribute(admission, resource, size, specs=specs, is_preference=True)
+        claimed = self._claimed_by(attribution)
+        return attribution.holding(claimed) if claimed else attribution
+
+    def requester(
+        self, resource: ResourceName, size: int, *, attribution: Attribution | None, snapshot: Snapshot | None
+    ) -> Requester:
+        """Describe the container of a GetPreferredAllocation call. The caller adds its ``cpu_mask``.
+
+        ``attribution`` is the result of ``attribute_preference``, or ``None`` if the List is too old for it.
+        """
+        if attribution is None or snapshot is None:
+            return Requester(rest=self._guess_pending(resource, size, held=()))
+        container = self._listed_container(attribution, resource)
+        held = _devices_of(container) if container else {}
+        pod, listed_pod, request = attribution.pod, attribution.admission.pod, attribution.request
+        return Requester(
+            pod=pod,
+            container=attribution.container,
+            requested=None if request is None else frozenset(request),
+            rest=self._guess_pending(resource, size, held=held) if request is None else attribution.rest,
+            held=held,
+            held_mask=snapshot.container_mask(container) if container else 0,
+            pod_held={one.name: _devices_of(one) for one in listed_pod.containers} if listed_pod else {},
+            # No List shows init containers, so their grants stay in flight.
+            reusable=self.ledger.in_flight_of(pod.key) if pod and pod.init_containers else {},
         )
+
+    def _listed_container(self, attribution: Attribution, resource: ResourceName) -> ContainerUse | None:
+        """Return the container's entry in the List, with its claimed devices; ``None`` if it is not known."""
+        container = attributed_container(attribution)
+        if container is None:
+            container = holding_container(attribution.admission, resource, latest=self.ledger.latest)
+        if claimed := self._claimed_by(attribution):
+            container = container or ContainerUse(attribution.likely)
+            return replace(container, devices=(*container.devices, *claimed))
+        return container
+
+    def _claimed_by(self, attribution: Attribution) -> tuple[DeviceBlock, ...]:
+        return self.claims.of(attribution.pod.key, attribution.likely) if attribution.pod else ()
+
+    def _guess_pending(self, resource: ResourceName, size: int, *, held: Collection[ResourceName]) -> Amounts:
+        """Return the other devices that earlier containers with this request had, and this one lacks."""
+        usual = self.logs.companions.companions(resource, size)
+        return {name: amount for name, amount in usual.items() if name not in held}
 
     def granted_to(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
         """Return who requested what was just granted, by a List that was sent during the call to us."""
@@ -337,3 +357,7 @@ class NodeState:
 
     def _asking(self, resource: ResourceName, latest: Grant | None) -> UnderAdmission:
         return self.logs.admission.admission_for(self.listed.entries, resource, latest=latest)
+
+
+def _devices_of(container: ContainerUse) -> IdsByResource:
+    return {resource: frozenset(ids) for resource, ids in ids_by_resource(container.devices).items()}

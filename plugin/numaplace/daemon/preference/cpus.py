@@ -2,31 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
+from numaplace.core.model.pod import Pod
 from numaplace.core.prediction.cpus import cpus_ahead
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.state import StateUnknown, cpu_state_of
-from numaplace.core.state.attribution import Attribution
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.options import PolicyName
 
 
-def where_cpus_will_be(
-    kubelet: Callable[[], KubeletModel], attribution: Attribution, snapshot: Snapshot
-) -> int:
+def where_cpus_will_be(kubelet: KubeletModel, pod: Pod, container: str, *, snapshot: Snapshot) -> int:
     """Return the mask of NUMA nodes, 0 if not known: the pod, the kubelet's configuration, its CPUs' state.
 
     Under another Topology Manager policy than ``none`` the CPUs follow its affinity, and so do the offered
     devices.
     """
-    if attribution.pod is None or attribution.container is None:
+    if kubelet.policy is not PolicyName.NONE or not isinstance(kubelet.cpu, StaticCpuPolicy):
         return 0
-    node = kubelet()
-    if node.policy is not PolicyName.NONE or not isinstance(node.cpu, StaticCpuPolicy):
-        return 0
-    state = cpu_state_of(snapshot, node.cpu)
+    state = cpu_state_of(snapshot, kubelet.cpu)
     if isinstance(state, StateUnknown):
         return 0
-    return cpus_ahead(node.cpu, state, attribution.pod, attribution.container, topology=node.topology)
+    return cpus_ahead(kubelet.cpu, state, pod, container, topology=kubelet.topology)

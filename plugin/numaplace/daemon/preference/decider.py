@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial, reduce
 from operator import and_
 from time import thread_time
@@ -23,18 +23,18 @@ from numaplace.adapters.kubelet.plugin.preference import complaint_about_answer,
 from numaplace.adapters.kubelet.podresources.poller import LIVE_SHARE, Poller
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.mask import union_of, width
-from numaplace.core.model.names import DeviceId, Ids, IdsByResource, PodKey, ResourceName
+from numaplace.core.model.names import DeviceId, IdsByResource, PodKey, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.placement.call import DeviceRequest, NodeFacts
-from numaplace.core.placement.candidates import Fitting, fitting_masks
+from numaplace.core.placement.candidates import fitting_masks
 from numaplace.core.placement.decide import Advance, Decided, decide
 from numaplace.core.placement.pairs import pairs_of
-from numaplace.core.placement.reasons import Asker, Placement, VendorChoice
+from numaplace.core.placement.reasons import Placement, VendorChoice
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.placement.vendor import Response
 from numaplace.core.prediction.model import KubeletModel
-from numaplace.core.state.attribution import Specs
-from numaplace.core.state.question import NOBODY, Question, Requester
+from numaplace.core.state.attribution import Attribution, Specs
+from numaplace.core.state.snapshot import Snapshot
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.cpus import where_cpus_will_be
 from numaplace.daemon.preference.decision_line import decision_line
@@ -89,13 +89,10 @@ class _Decision:
     """A placement and the knowledge behind it; ``degraded`` says what that lacked."""
 
     placement: Placement
-    question: Question
     request: DeviceRequest
+    attribution: Attribution | None
+    snapshot: Snapshot | None
     degraded: FallbackReason | None = None
-
-    @property
-    def requester(self) -> Requester:
-        return self.question.requester or NOBODY
 
 
 class Planner(Protocol):
@@ -233,9 +230,13 @@ class Decider:
             await self._classified(seconds=deadline_seconds * LIVE_SHARE - waited.seconds)
             plan_seconds = deadline_seconds * PLAN_SHARE - waited.seconds
         state = self._node_state.offered(ask.resource, offered)
-        question = state.question(ask.resource, ask.size, offered=offered, specs=specs, fresh=fresh)
-        pod = (question.requester or NOBODY).attribution.pod
-        upcoming = question.rest.keys() | (
+        snapshot, attribution = state.snapshot(offered={ask.resource: offered}), None
+        if fresh and snapshot is not None:
+            snapshot = state.claims.counted_in(snapshot)
+            attribution = state.attribute_preference(ask.resource, ask.size, specs=specs)
+        requester = state.requester(ask.resource, ask.size, attribution=attribution, snapshot=snapshot)
+        pod = requester.pod
+        upcoming = requester.rest.keys() | (
             pod.effective_limits.keys() if pod and len(pod.in_order) > 1 else ()
         )
         served = {name: self._served[name] for name in (upcoming & self._served.keys()) - state.elsewhere}
@@ -244,12 +245,12 @@ class Decider:
         if resources[ask.resource].index is not facts.index:
             # The devices have changed meanwhile, but the offer and ``fitting`` are of the former ones.
             resources[ask.resource] = facts
-        request = self._request(
-            ask, facts.settings, question, offered=offered, fitting=fitting, plan_seconds=plan_seconds
-        )
+        must_include = tuple(dict.fromkeys(ask.must_include))
+        request = DeviceRequest(ask.resource, offered, must_include, ask.size, requester, fitting=fitting)
+        request = self._with_cpus(request, facts.settings, snapshot, plan_seconds=plan_seconds)
         # The limit starts anew after each call to a vendor.
         search = _cpu_limit(facts.settings.deadline_seconds)
-        node = NodeFacts(topology, question.snapshot, state.located, resources, state.ledger.freed_at, search)
+        node = NodeFacts(topology, snapshot, state.located, resources, state.ledger.freed_at, search)
         steps = decide(request, node, self._advance)
         until = asyncio.get_running_loop().time() + VENDORS_SECONDS
         try:
@@ -261,7 +262,7 @@ class Decider:
         except StopIteration as done:
             decided: Decided = done.value
         self._advance = decided.advance
-        return _Decision(decided.placement, question, request, degraded)
+        return _Decision(decided.placement, request, attribution, snapshot, degraded)
 
     async def _fallback(self, ask: PreferredRequest) -> tuple[DeviceId, ...]:
         """Return what the kubelet would get without numaplace: the vendor's choice, if there is one."""
@@ -276,9 +277,11 @@ class Decider:
         )
         return available[: ask.size] if wrong else tuple(response)
 
-    def _answered(self, ask: PreferredRequest, ids: Sequence[DeviceId], requester: Requester | None) -> None:
+    def _answered(
+        self, ask: PreferredRequest, ids: Sequence[DeviceId], attribution: Attribution | None
+    ) -> None:
         self._node_state.answered(
-            ask.resource, ids, requester=requester, asked_at_seconds=ask.call.at_seconds
+            ask.resource, ids, attribution=attribution, asked_at_seconds=ask.call.at_seconds
         )
 
     def _same_pod_continues(self, resource: ResourceName) -> bool:
@@ -313,50 +316,30 @@ class Decider:
                 async with patient_timeout(max(0.0, seconds)):
                     await self._classifier.classified()
 
-    def _request(
+    def _with_cpus(
         self,
-        ask: PreferredRequest,
+        request: DeviceRequest,
         settings: PlacementSettings,
-        question: Question,
+        snapshot: Snapshot | None,
         *,
-        offered: Ids,
-        fitting: Fitting,
         plan_seconds: float,
     ) -> DeviceRequest:
-        requester = question.requester or NOBODY
-        attribution = requester.attribution
-        cpus = within = 0
-        free_cpus: Mapping[int, int] = {}
+        """Add the NUMA nodes of the container's exclusive CPUs, as planned for NRI or as predicted."""
+        requester = request.requester
+        if requester.pod is None or requester.container is None:
+            return request
         if (planner := self._planner()) is not None:
-            if attribution.pod is not None and attribution.container is not None:
-                limit = _cpu_limit(plan_seconds)
-                cpus = planner.plan_for(attribution.pod, attribution.container, interrupt=limit)
-                within = cpus if settings.strict else 0
-                free_cpus = planner.free_cpus(attribution.pod)
-        elif settings.follow_cpus and question.snapshot is not None:
-            cpus = where_cpus_will_be(self._kubelet, attribution, question.snapshot)
-        requested = None if attribution.request is None else frozenset(attribution.request)
-        return DeviceRequest(
-            ask.resource,
-            offered,
-            tuple(dict.fromkeys(ask.must_include)),
-            ask.size,
-            Asker(requester.held, question.rest, requested, cpus),
-            pod=attribution.pod,
-            container=attribution.container,
-            held=requester.devices,
-            pod_held=requester.pod_devices,
-            reusable=self._reusable(attribution.pod),
-            within=within,
-            free_cpus=free_cpus,
-            fitting=fitting,
-        )
-
-    def _reusable(self, pod: Pod | None) -> IdsByResource:
-        """Return the pod's grants that no List shows: its init containers have left them to the next ones."""
-        if pod is None or not pod.init_containers:
-            return {}
-        return self._node_state.now.ledger.in_flight_of(pod.key)
+            cpus = planner.plan_for(requester.pod, requester.container, interrupt=_cpu_limit(plan_seconds))
+            return replace(
+                request,
+                requester=replace(requester, cpu_mask=cpus),
+                within=cpus if settings.strict else 0,
+                free_cpus=planner.free_cpus(requester.pod),
+            )
+        if settings.follow_cpus and snapshot is not None:
+            cpus = where_cpus_will_be(self._kubelet(), requester.pod, requester.container, snapshot=snapshot)
+            return replace(request, requester=replace(requester, cpu_mask=cpus)) if cpus else request
+        return request
 
     async def _refresh(self, ask: PreferredRequest, deadline_seconds: float) -> FallbackReason | None:
         """Wait for a List that is newer than this call; return what is lacking if there is none."""
@@ -371,18 +354,19 @@ class Decider:
     def _move_reservation(self, ask: PreferredRequest, decision: _Decision) -> None:
         """Reserve the CPUs beside the chosen devices, so that the next pod of a burst does not take them."""
         request, ids, planner = decision.request, decision.placement.ids, self._planner()
-        if planner is None or request.pod is None or request.container is None or not request.free_cpus:
+        pod, container = request.requester.pod, request.requester.container
+        if planner is None or pod is None or container is None or not request.free_cpus:
             return
         mask = union_of(ask.served.facts.index.mask.get(device, 0) for device in ids)
-        if mask != request.asker.cpus or width(mask) > 1:
+        if mask != request.requester.cpu_mask or width(mask) > 1:
             limit = _cpu_limit(ask.served.facts.settings.deadline_seconds * PLAN_SHARE)
             chosen = {ask.resource: frozenset(ids)}
             # The reservation stays where it was, and the container's creation plans again.
             with suppress(TimeoutError):
-                planner.plan_for(request.pod, request.container, interrupt=limit, chosen=chosen)
+                planner.plan_for(pod, container, interrupt=limit, chosen=chosen)
 
     def _note(self, ask: PreferredRequest, decision: _Decision, duration_seconds: float) -> None:
-        self._answered(ask, decision.placement.ids, decision.question.requester)
+        self._answered(ask, decision.placement.ids, decision.attribution)
         self._move_reservation(ask, decision)
         self._metrics.decided(
             ask.resource,
@@ -396,7 +380,7 @@ class Decider:
         if decision.placement.vendor is not None:
             self._metrics.vendor_chose(ask.resource, decision.placement.vendor)
         facts = ask.served.facts
-        held = {**decision.requester.devices, ask.resource: decision.placement.ids}
+        held = {**decision.request.requester.held, ask.resource: decision.placement.ids}
         masks = [mask for device in decision.placement.ids if (mask := facts.index.mask.get(device, 0))]
         if masks:
             self._metrics.aligned(
@@ -405,7 +389,8 @@ class Decider:
         line = decision_line(
             ask,
             decision.placement,
-            decision.question,
+            attribution=decision.attribution,
+            snapshot=decision.snapshot,
             pairs=pairs_of(held, located=self._node_state.now.located, closeness=facts.settings.closeness),
             degraded=decision.degraded,
             now=self._clock(),

@@ -9,7 +9,8 @@ from numaplace.core.model.names import Chooser
 from numaplace.core.placement.pairs import Pair
 from numaplace.core.placement.reasons import Candidate, MaskChoice, Placement
 from numaplace.core.placement.text import why
-from numaplace.core.state.question import NOBODY, Question
+from numaplace.core.state.attribution import Attribution
+from numaplace.core.state.snapshot import Snapshot
 from numaplace.daemon.preference.request import PreferredRequest
 from numaplace.metrics.labels import FallbackReason
 
@@ -19,8 +20,9 @@ MAX_LOGGED_CANDIDATES = 16
 def decision_line(
     ask: PreferredRequest,
     placement: Placement,
-    question: Question,
     *,
+    attribution: Attribution | None,
+    snapshot: Snapshot | None,
     pairs: Sequence[Pair],
     degraded: FallbackReason | None,
     now: float,
@@ -29,14 +31,14 @@ def decision_line(
 
     ``degraded`` says what the decision lacked; ``now`` is by the snapshot's clock, in seconds.
     """
-    requester, snapshot = question.requester or NOBODY, question.snapshot
+    pod = attribution.pod_key if attribution else None
     choice, reasons = placement.choice, placement.choice.reasons
     shown = _shown(choice)
     return {
         "resource": ask.resource,
-        "pod": "/".join(requester.pod) if requester.pod else None,
-        "container": requester.attribution.container,
-        "request": requester.attribution.request,
+        "pod": "/".join(pod) if pod else None,
+        "container": attribution.container if attribution else None,
+        "request": attribution.request if attribution else None,
         "size": ask.size,
         "offered": len(ask.available),
         "ids": placement.ids,

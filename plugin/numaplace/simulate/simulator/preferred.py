@@ -20,9 +20,10 @@ from numaplace.core.placement.bridges import learn_bridges, unknown_gpus
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.decide import Advance, decide
 from numaplace.core.placement.index import DeviceIndex, index_devices
-from numaplace.core.placement.reasons import Asker, Placement
+from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.cpus import cpus_ahead
+from numaplace.core.state.requester import Requester
 from numaplace.simulate.plugins.choice import Vendors
 from numaplace.simulate.simulator.node import SimulatedNode
 
@@ -71,19 +72,19 @@ class PreferredPlugin:
             frozenset(call.available).difference(call.must_include),
             call.must_include,
             call.size,
-            Asker(
-                held=mask_of(
+            Requester(
+                pod=pod,
+                container=container.name,
+                held=held,
+                pod_held=pod_held,
+                reusable=_reusable(pod, pod_held),
+                held_mask=mask_of(
                     numa for name, ids in held.items() for id_ in ids for numa in node.nodes_of(name, id_)
                 ),
                 rest={name: n for name, n in asked.items() if name != call.resource and name not in held},
                 requested=frozenset(asked),
-                cpus=cpus,
+                cpu_mask=cpus,
             ),
-            pod=pod,
-            container=container.name,
-            held=held,
-            pod_held=pod_held,
-            reusable=_reusable(pod, pod_held),
             free_cpus=self.free_cpus(pod),
             within=cpus if self._settings.strict else 0,
         )
