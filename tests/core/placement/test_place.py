@@ -8,8 +8,9 @@ from numaplace.core.model.mask import mask_of, nodes_of, width
 from numaplace.core.model.names import MEMORY, DeviceId, ResourceName, Strategy
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.placement.call import DeviceRequest
 from numaplace.core.placement.index import index_devices
-from numaplace.core.placement.place import PlacementRequest, place
+from numaplace.core.placement.place import PlacementContext, place
 from numaplace.core.placement.reasons import PlacementOutcome
 from numaplace.core.placement.text import why
 from numaplace.core.state.requester import Requester
@@ -72,13 +73,19 @@ class Node:
         )
         offered = set(self.devices[resource]) - snapshot.in_use(resource)
         return place(
-            PlacementRequest(
-                offered if available is None else available, must_include, size, Requester(**asking)
+            DeviceRequest(
+                resource,
+                frozenset(offered if available is None else available),
+                tuple(must_include),
+                size,
+                Requester(**asking),
             ),
-            index=index_devices(self.devices[resource].values()),
-            topology=self.topology,
-            snapshot=snapshot,
-            options=PolicyOptions(strategy=Strategy(strategy), weights=parse_weights(weights)),
+            PlacementContext(
+                index=index_devices(self.devices[resource].values()),
+                topology=self.topology,
+                snapshot=snapshot,
+                options=PolicyOptions(strategy=Strategy(strategy), weights=parse_weights(weights)),
+            ),
         )
 
 
@@ -320,11 +327,13 @@ def test_all_offered_are_returned_without_more_work():
 
 def test_devices_without_topology_are_placed_too():
     placement = place(
-        PlacementRequest({"b", "a", "c"}, must_include=[], size=2),
-        index=index_devices([Device("a"), Device("b"), Device("c")]),
-        topology=NumaTopology(nodes=(0, 1)),
-        snapshot=None,
-        options=PolicyOptions(strategy=Strategy.MOST_ALLOCATED),
+        DeviceRequest(GPU, frozenset("bac"), must_include=(), size=2),
+        PlacementContext(
+            index=index_devices([Device("a"), Device("b"), Device("c")]),
+            topology=NumaTopology(nodes=(0, 1)),
+            snapshot=None,
+            options=PolicyOptions(strategy=Strategy.MOST_ALLOCATED),
+        ),
     )
     assert (placement.ids, placement.outcome, placement.choice.mask) == (
         ("a", "b"),
@@ -335,11 +344,13 @@ def test_devices_without_topology_are_placed_too():
 
 def test_without_a_snapshot_the_structural_rule_decides():
     placement = place(
-        PlacementRequest({"a", "b"}, must_include=[], size=1),
-        index=index_devices([Device("a", nodes=(1,)), Device("b", nodes=(0,))]),
-        topology=NumaTopology(nodes=(0, 1)),
-        snapshot=None,
-        options=PolicyOptions(strategy=Strategy.LEAST_ALLOCATED),
+        DeviceRequest(GPU, frozenset("ab"), must_include=(), size=1),
+        PlacementContext(
+            index=index_devices([Device("a", nodes=(1,)), Device("b", nodes=(0,))]),
+            topology=NumaTopology(nodes=(0, 1)),
+            snapshot=None,
+            options=PolicyOptions(strategy=Strategy.LEAST_ALLOCATED),
+        ),
     )
     assert placement.ids == ("b",)
     assert why(placement) == "lowest id: NUMA 0"
@@ -400,11 +411,19 @@ def test_any_request_gets_a_valid_answer(offered, musts, size, strategy, nodes, 
 
     def answer(order):
         return place(
-            PlacementRequest(order(offered | set(musts)), musts, size, Requester(held_mask=held, rest=rest)),
-            index=index_devices(devices),
-            topology=topology,
-            snapshot=snapshot,
-            options=PolicyOptions(strategy=strategy),
+            DeviceRequest(
+                GPU,
+                frozenset(order(offered | set(musts))),
+                tuple(musts),
+                size,
+                Requester(held_mask=held, rest=rest),
+            ),
+            PlacementContext(
+                index=index_devices(devices),
+                topology=topology,
+                snapshot=snapshot,
+                options=PolicyOptions(strategy=strategy),
+            ),
         )
 
     placement = answer(sorted)

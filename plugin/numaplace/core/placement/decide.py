@@ -13,13 +13,12 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import NOT_LOCATED
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import CPU, NO_IDS, Ids, IdsByResource, Strategy
+from numaplace.core.model.names import NO_IDS, Ids, IdsByResource, Strategy
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
 from numaplace.core.placement.index import index_devices
-from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.placement.partners import role_of
-from numaplace.core.placement.place import PlacementRequest, place
+from numaplace.core.placement.place import PlacementContext, place
 from numaplace.core.placement.reasons import Placement, PlacementOutcome
 from numaplace.core.placement.reuse import with_heirs, with_reused
 from numaplace.core.placement.team import with_team
@@ -154,32 +153,23 @@ def _place(request: DeviceRequest, node: NodeFacts, served: Resource, *, held: I
         index = replace(index, group=own.port_of, grouped=True)
     if own.switch_ports:
         request = _with_nics_first(request, own.switch_ports)
-    wanted_cpus = requester.rest.get(CPU, 0) if request.free_cpus else 0
-    wanted = PlacementRequest(
-        request.offered,
-        request.must_include,
-        request.size,
-        requester,
-        freed_at=node.freed_at(request.resource),
-        own=own,
-        role=role,
-        cpus=LocalCpus(wanted_cpus, request.free_cpus) if wanted_cpus else None,
-        within=request.within,
-        fitting=request.fitting,
-        links_first=served.leads,
-    )
-    place_here = partial(
-        place,
+    context = PlacementContext(
         index=index,
         topology=node.topology,
         snapshot=node.snapshot,
         options=options,
+        own=own,
+        role=role,
+        freed_at=node.freed_at(request.resource),
+        links_first=served.leads,
         interrupt=node.interrupt,
     )
     heirs_size = requester.rest.get(request.resource, 0)
     if heirs_size > request.size and own.kind is DeviceKind.GPU and own.sharing.whole:
         # A larger container must reuse these GPUs (``reuse``), so they are a part of its best set. On their
         # own, they would fill a gap, such as a GPU whose linked neighbor is in use.
-        heirs_gpus = place_here(replace(wanted, size=heirs_size, fitting=None)).ids
-        wanted = replace(wanted, available=heirs_gpus, fitting=None)
-    return place_here(wanted)
+        heirs_gpus = place(replace(request, size=heirs_size, fitting=None), context).ids
+        request = replace(
+            request, offered=frozenset(heirs_gpus).difference(request.must_include), fitting=None
+        )
+    return place(request, context)

@@ -12,11 +12,12 @@ from functools import partial
 
 from numaplace.core.model.located import NOT_LOCATED, Located, Port
 from numaplace.core.model.mask import is_subset, nodes_of, width
-from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName, Strategy
+from numaplace.core.model.names import CPU, NO_IDS, DeviceId, Ids, ResourceName, Strategy
 from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.best_linked import SetsByMask, better_linked_sets
-from numaplace.core.placement.candidates import Fitting, count_in, fitting_masks
+from numaplace.core.placement.call import DeviceRequest
+from numaplace.core.placement.candidates import count_in, fitting_masks
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.leading import Leading, LocalCpus
 from numaplace.core.placement.matching import Network, best_followers
@@ -44,65 +45,47 @@ from numaplace.core.topology_manager.weights import Weights
 from numaplace.util.deadline import Interrupt, never
 
 
-@dataclass(frozen=True, slots=True)
-class PlacementRequest:
-    """One GetPreferredAllocation, as the kubelet sent it, and what is known of who asks.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlacementContext:
+    """The facts about the node and the resource by which ``place`` judges the devices of a request."""
 
-    ``freed_at`` holds the time in seconds at which a device was freed; absent = never seen in use.
-    ``own`` has the devices' positions, and ``role`` their partners. ``cpus`` is set if CPUs follow the
-    devices. A strict policy's mask ``within`` comes before any match. ``fitting`` is the result of
-    ``fitting_masks``, if the caller has it.
-    ``links_first``: a vendor's plugin will overrule GPUs that cost a link.
-    """
-
-    available: Collection[DeviceId]
-    must_include: Collection[DeviceId]
-    size: int
-    requester: Requester = field(default_factory=Requester)
-    freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
+    index: DeviceIndex
+    topology: NumaTopology
+    snapshot: Snapshot | None
+    options: PolicyOptions
     own: Located = NOT_LOCATED
+    """The PCI positions and links of the resource's devices."""
     role: Role = None
-    cpus: LocalCpus | None = None
-    within: int = 0
-    fitting: Fitting | None = None
+    freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
+    """The time in seconds at which each device became free. Devices that were never in use are absent."""
     links_first: bool = False
+    """Whether a vendor plugin has the last word, and will overrule GPUs that have fewer links than others."""
+    interrupt: Interrupt = never
 
 
-def place(
-    request: PlacementRequest,
-    *,
-    index: DeviceIndex,
-    topology: NumaTopology,
-    snapshot: Snapshot | None,
-    options: PolicyOptions,
-    interrupt: Interrupt = never,
-) -> Placement:
+def place(request: DeviceRequest, context: PlacementContext) -> Placement:
     """Choose ``request.size`` of the offered devices. Total: any request gets an answer.
 
     Without a snapshot every candidate is unscored and the structural rule decides.
     """
-    musts = list(dict.fromkeys(request.must_include))
-    offered = frozenset(request.available)
-    if musts:
-        offered = offered.difference(musts)
+    index, musts = context.index, list(dict.fromkeys(request.must_include))
+    offered = request.offered.difference(musts) if musts else request.offered
     if request.size >= len(offered) + len(musts):
         ids = (*musts, *index.ordered(offered))
         choice = MaskChoice(reasons=MaskReasons(request.requester.held_mask))
-        return Placement(ids, PlacementOutcome.ALL, options.strategy, choice)
+        return Placement(ids, PlacementOutcome.ALL, context.options.strategy, choice)
     musts = musts[: max(request.size, 0)]
 
-    placer = partial(
-        _Placer, request, offered, musts, index=index, topology=topology, snapshot=snapshot, options=options
-    )
-    placement = placer(sets={}).best(interrupt)
-    own, groups = request.own, request.own.direct_links
+    placer = partial(_Placer, request, context, offered=offered, musts=musts)
+    placement = placer(sets={}).best()
+    own, groups = context.own, context.own.direct_links
     # Bridges without tiers are only NUMA nodes that have passed for bridges.
-    if request.links_first and groups and (own.hives or own.links.tiers):
+    if context.links_first and groups and (own.hives or own.links.tiers):
         if request.within:
             aligned = (one for one in offered if index.mask.get(one, 0) & request.within)
             offered = offered.intersection((*aligned, *placement.ids))
         if sets := better_linked_sets(placement.ids, groups, offered=offered, musts=musts, index=index):
-            return placer(sets=sets).best(interrupt)
+            return placer(sets=sets).best()
     return placement
 
 
@@ -114,50 +97,50 @@ class _Placer:
 
     def __init__(
         self,
-        request: PlacementRequest,
+        request: DeviceRequest,
+        context: PlacementContext,
+        *,
         offered: Ids,
         musts: Sequence[DeviceId],
-        *,
-        index: DeviceIndex,
-        topology: NumaTopology,
-        snapshot: Snapshot | None,
-        options: PolicyOptions,
         sets: SetsByMask,
     ) -> None:
-        self._request, self._offered, self._musts = request, offered, musts
-        self._index, self._topology, self._snapshot = index, topology, snapshot
-        self._scorer = _Scorer(snapshot, options, request.requester.requested)
-        self._packs = options.strategy is Strategy.MOST_ALLOCATED
+        self._request, self._context = request, context
+        self._offered, self._musts = offered, musts
+        self._index, self._topology, self._own = context.index, context.topology, context.own
+        self._scorer = _Scorer(context.snapshot, context.options, request.requester.requested)
+        self._packs = context.options.strategy is Strategy.MOST_ALLOCATED
+        cpu_count = request.requester.rest.get(CPU, 0) if request.free_cpus else 0
+        self._cpus = LocalCpus(cpu_count, request.free_cpus) if cpu_count else None
         self._fitting = request.fitting or fitting_masks(
-            request.available, request.must_include, request.size, index=index, topology=topology
+            request.offered, request.must_include, request.size, index=self._index, topology=self._topology
         )
         self._sets = sets
         if sets:
             self._fitting = replace(self._fitting, masks=tuple(filter(None, sets)))
 
-    def best(self, interrupt: Interrupt) -> Placement:
+    def best(self) -> Placement:
         request = self._request
-        role, is_open = request.role, request.size > len(self._musts)
+        role, is_open = self._context.role, request.size > len(self._musts)
         if is_open and isinstance(role, Follows):
             return self.following(role)
-        if is_open and (isinstance(role, Leads) or request.cpus or self._sets):
-            return self.leading(role if isinstance(role, Leads) else Leads(), interrupt)
+        if is_open and (isinstance(role, Leads) or self._cpus or self._sets):
+            return self.leading(role if isinstance(role, Leads) else Leads())
         choice = self.choose_mask(request.requester)
         return self.placement(choice, self.pick(choice))
 
-    def leading(self, role: Leads, interrupt: Interrupt) -> Placement:
+    def leading(self, role: Leads) -> Placement:
         """Choose the NUMA nodes, rank their devices, and let the matcher take the best."""
         request = self._request
-        pools = request.own.by_port(self._offered)
+        pools = self._own.by_port(self._offered)
         search = Leading(
-            request.own,
+            self._own,
             pools,
             frozenset(self._musts),
             request.size,
             role=role,
-            cpus=request.cpus,
+            cpus=self._cpus,
             topology=self._topology,
-            interrupt=interrupt,
+            interrupt=self._context.interrupt,
             sets=self._sets,
         )
         is_waiting = any(name in request.requester.rest for name in role.followers)
@@ -172,7 +155,7 @@ class _Placer:
             )
             rest = {name: amount for name, amount in requester.rest.items() if name not in role.followers}
             requester = replace(requester, held_mask=role.beside, rest=rest)
-        if request.cpus:
+        if self._cpus:
             merits[Criterion.LOCAL_CPUS] = Near.CPUS, search.local_cpus
         choice = self.choose_mask(requester, merits)
         favored = self.pick(choice)
@@ -182,7 +165,7 @@ class _Placer:
             picked = Picked(self._index.ordered(best.difference(self._musts)))
             return self.placement(choice, picked)
         ids = search.best_of(ranked)
-        if ids == favored.ids and _alike(request.own.by_port(favored.equals), role.networks):
+        if ids == favored.ids and _alike(self._own.by_port(favored.equals), role.networks):
             return self.placement(choice, favored)
         # The partners mattered, so only the devices of the same port are equally good.
         same_port = next(there for there in pools.values() if ids[-1] in there)
@@ -190,7 +173,6 @@ class _Placer:
 
     def _runners_up(self, choice: MaskChoice, favored: Sequence[DeviceId]) -> list[DeviceId]:
         """Rank the mask's other devices, for the case that the match rules out favored ones."""
-        request = self._request
         ranked = rank_devices(
             self._offered,
             len(favored),
@@ -198,8 +180,8 @@ class _Placer:
             strategy=self._scorer.options.strategy,
             nodes=self._filling_order(choice.mask or 0),
             taken=self._musts,
-            freed_at=request.freed_at,
-            own=request.own,
+            freed_at=self._context.freed_at,
+            own=self._own,
         )
         others = self._offered.difference(favored)
         return [device for device in ranked if device in others]
@@ -211,11 +193,11 @@ class _Placer:
         aligned = {port: ids for port, ids in pools.items() if port.mask & request.within}
         if sum(map(len, aligned.values())) + len(self._musts) >= request.size:
             pools = aligned
-        spots = spots_of(request.own, role.fellows.union(self._musts), pools)
+        spots = spots_of(self._own, role.fellows.union(self._musts), pools)
         spots.sort(key=lambda spot: spot.port.site[GPUDIRECT] in role.promised)
         network = Network(spots, request.size - len(self._musts))
         best = best_followers(self._topology, role.leaders, network, lacking=role.lacking)
-        picked = pick_at(best, pools, index=index, freed_at=request.freed_at)
+        picked = pick_at(best, pools, index=index, freed_at=self._context.freed_at)
         mask = index.mask_of((*self._musts, *picked.ids))
         if choice.mask and not all(port.mask & choice.mask for port in best):
             candidates = (Candidate(mask, preferred=True, score=0),)
@@ -231,10 +213,10 @@ class _Placer:
         if not masks:
             return MaskChoice(reasons=MaskReasons(requester.held_mask))
         merits = dict(merits or {})
-        if self._packs and self._request.own.links.cross_numa_nodes:
+        if self._packs and self._own.links.cross_numa_nodes:
             # The plugin gives a later pod a bridge rather than a NUMA node, so packing those gains nothing.
             merits[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
-        preferred, reasons = keep_together(masks, requester, snapshot=self._snapshot, merits=merits)
+        preferred, reasons = keep_together(masks, requester, snapshot=self._context.snapshot, merits=merits)
         candidates = []
         for mask in masks:
             scores = scorer.scores(mask)
@@ -262,7 +244,7 @@ class _Placer:
         smaller, because only the other can hold a pod with four. That breaks ties for any resource. For
         unequal numbers of GPUs it also beats the score, by which a lone GPU would be taken last.
         """
-        counts, has_links = self._fitting.counts, bool(self._request.own.links.tiers)
+        counts, has_links = self._fitting.counts, bool(self._own.links.tiers)
         beats_score = self._has_unequal_gpus()
         may_differ = has_links or len(set(counts.values())) > 1
         if not (may_differ and (beats_score or choice.rule is Rule.LOWEST_ID)):
@@ -283,7 +265,7 @@ class _Placer:
 
     def _has_unequal_gpus(self) -> bool:
         """Return whether NUMA nodes differ in their whole GPUs, and no weights say what else to pack."""
-        own = self._request.own
+        own = self._own
         are_whole_gpus = own.kind is DeviceKind.GPU and not own.sharing.shared
         is_unequal = are_whole_gpus and len(set(map(len, self._index.on_node.values()))) > 1
         return is_unequal and self._scorer.options.weights == Weights()
@@ -293,7 +275,7 @@ class _Placer:
 
         With ``prefer_closest``, it does not span sockets only to leave a link to a later pod.
         """
-        links, offered = self._request.own.links, self._offered
+        links, offered = self._own.links, self._offered
         pool = offered & NO_IDS.union(*(self._index.on_node[node] for node in nodes_of(mask)))
         chosen = links.best_fit(pool, self._request.size - len(self._musts), free=offered)
         gets, leaves = links.pairs(chosen.union(self._musts)), links.pairs(offered - chosen)
@@ -301,17 +283,17 @@ class _Placer:
         return (*gets, -distance, *leaves)
 
     def pick(self, choice: MaskChoice) -> Picked:
-        request = self._request
+        role = self._context.role
         return pick_devices(
             self._offered,
-            request.size - len(self._musts),
+            self._request.size - len(self._musts),
             index=self._index,
             strategy=self._scorer.options.strategy,
             nodes=self._filling_order(choice.mask or 0),
             taken=self._musts,
-            freed_at=request.freed_at,
-            own=request.own,
-            spare=request.role.free if isinstance(request.role, Spares) else None,
+            freed_at=self._context.freed_at,
+            own=self._own,
+            spare=role.free if isinstance(role, Spares) else None,
         )
 
     def placement(self, choice: MaskChoice, picked: Picked) -> Placement:
@@ -324,8 +306,8 @@ class _Placer:
         return sorted(nodes, key=self._scorer.filling_order) if len(nodes) > 1 else nodes
 
     def _pools(self, nodes: Sequence[int]) -> Mapping[Port, Ids]:
-        pools = self._request.own.by_port(self._offered)
-        return ports_in_order(pools, nodes=nodes, freed_at=self._request.freed_at)
+        pools = self._own.by_port(self._offered)
+        return ports_in_order(pools, nodes=nodes, freed_at=self._context.freed_at)
 
 
 def _alike(ports: Collection[Port], networks: Sequence[Network]) -> bool:

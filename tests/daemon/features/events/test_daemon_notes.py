@@ -9,8 +9,9 @@ from numaplace.core.model.names import DeviceId, ResourceName, Strategy
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.placement.call import DeviceRequest
 from numaplace.core.placement.index import index_devices
-from numaplace.core.placement.place import PlacementRequest, place
+from numaplace.core.placement.place import PlacementContext, place
 from numaplace.core.state.misaligned import misaligned_in
 from numaplace.core.state.snapshot import build_snapshot
 from numaplace.core.steering.decision import WithoutSteering
@@ -59,11 +60,13 @@ def told(pod: PodUse, answers: Answers, *others: PodUse):
 
 def answered(answers: Answers, strategy: Strategy) -> tuple[str, ...]:
     placement = place(
-        PlacementRequest(set(DEVICES) - {"vf-0", "vf-1"}, (), 1),
-        index=index_devices(DEVICES.values()),
-        topology=TOPOLOGY,
-        snapshot=snapshot(BUSY),
-        options=PolicyOptions(strategy=strategy),
+        DeviceRequest(VF, frozenset(DEVICES) - {"vf-0", "vf-1"}, (), 1),
+        PlacementContext(
+            index=index_devices(DEVICES.values()),
+            topology=TOPOLOGY,
+            snapshot=snapshot(BUSY),
+            options=PolicyOptions(strategy=strategy),
+        ),
     )
     answers.note(VF, placement)
     return placement.ids
