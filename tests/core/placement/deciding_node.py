@@ -67,11 +67,13 @@ class DecidingNode:
         self.facts = NodeFacts(view.topology, view.snapshot, view.located, resources, lambda _: {})
         self.calls, self._advance = [], None
 
-    def request(self, resource, size, *, rest=None, offered="", musts="", free_cpus=None, **more):
+    def request(self, resource, size, *, pending=None, offered="", must_include="", free_cpus=None, **more):
         """``rest`` are the container's resources that are still to come. All free devices are the default."""
         offer = frozenset(offered.split()) or free_devices(self.facts.snapshot, resource)
-        requester = Requester(rest=rest or {}, requested=frozenset((resource, *(rest or ()))), **more)
-        required = tuple(musts.split())
+        requester = Requester(
+            pending=pending or {}, requested=frozenset((resource, *(pending or ()))), **more
+        )
+        required = tuple(must_include.split())
         return DeviceRequest(
             resource, offer.difference(required), required, size, requester, free_cpus=free_cpus or {}
         )

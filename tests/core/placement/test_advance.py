@@ -27,10 +27,10 @@ def test_a_resource_of_one_numa_node_does_not_undo_the_choice():
     resources = {name: Resource(index_devices(devices[name].values()), settings, name == GPU) for name in IDS}
     node = NodeFacts(view.topology, view.snapshot, {}, resources, lambda _: {})
     pod = Pod("uid", "default", "p", (Container("main", LIMITS, LIMITS),))
-    rest, advance, offers = dict(LIMITS), None, []
+    pending, advance, offers = dict(LIMITS), None, []
     for name in IDS:
-        offered, size = frozenset(id_ for id_ in devices[name] if id_[0] == "0"), rest.pop(name)
-        requester = Requester(pod=pod, container="main", rest=dict(rest), requested=frozenset(LIMITS))
+        offered, size = frozenset(id_ for id_ in devices[name] if id_[0] == "0"), pending.pop(name)
+        requester = Requester(pod=pod, container="main", pending=dict(pending), requested=frozenset(LIMITS))
         steps = decide(DeviceRequest(name, offered, (), size, requester), node, advance)
         try:
             offers.append(sorted(next(steps).available))

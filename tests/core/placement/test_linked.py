@@ -25,7 +25,7 @@ def pick(layout, count, *, used="", taken="", parts=("",), strategy=Strategy.MOS
         nodes=[0],
         taken=taken.split(),
         freed_at=freed_at or {},
-        own=locate("example.com/card", devices),
+        located=locate("example.com/card", devices),
     )
 
 
@@ -49,11 +49,11 @@ def test_whole_gpus(layout, used, count, expected):
 
 def test_the_time_of_release_only_breaks_ties():
     picked = pick("(GG) (GG) (GG)", 1, used="G2 G4", freed_at={"G3": 20.0, "G5": 10.0})
-    assert (picked.ids, picked.equals) == (["G5"], {"G3", "G5"})
+    assert (picked.ids, picked.equally_good) == (["G5"], {"G3", "G5"})
 
 
 def test_a_vendors_plugin_keeps_its_choice_of_several_gpus():
-    assert pick("(GG) (GG)", 2, used="G0").equals == {"G1", "G2", "G3"}
+    assert pick("(GG) (GG)", 2, used="G0").equally_good == {"G1", "G2", "G3"}
 
 
 def test_a_reused_gpu_gets_its_neighbor():

@@ -29,7 +29,7 @@ def test_devices_inside_the_mask(case):
         nodes=[0],
         taken=musts,
         freed_at=case.get("freed_at", {}),
-        own=locate(case.get("resource", "example.com/card"), devices),
+        located=locate(case.get("resource", "example.com/card"), devices),
     )
     assert sorted([*musts, *picked.ids]) == case["expect"]
 
@@ -40,7 +40,7 @@ def test_nodes_are_filled_one_after_the_other():
         index.ordered(index.rank), 5, index=index, strategy=Strategy.NONE, nodes=[1, 0], freed_at={}
     )
     assert picked.ids == ["d1-0", "d1-1", "d1-2", "d1-3", "d0-0"]
-    assert picked.equals == {f"d0-{i}" for i in range(4)}, "the last one is any of these"
+    assert picked.equally_good == {f"d0-{i}" for i in range(4)}, "the last one is any of these"
 
 
 def test_many_devices_without_a_group_stay_cheap():
@@ -70,7 +70,14 @@ def test_the_strategy_chooses_the_first_card_and_each_free_partner_keeps_a_devic
     index, own = index_devices(devices), locate("intel.com/vf", devices)
     spare = dict.fromkeys(own.at, 1)
     picked = pick_devices(
-        index.rank, 3, index=index, strategy=strategy, nodes=[0], freed_at={}, own=own, spare=spare
+        index.rank,
+        3,
+        index=index,
+        strategy=strategy,
+        nodes=[0],
+        freed_at={},
+        located=own,
+        free_partners=spare,
     )
     assert picked.ids == expected
 
@@ -91,6 +98,13 @@ def test_a_bond_takes_the_port_of_a_free_gpu_only_if_it_has_all_others(count, ex
     index, own = index_devices(devices), locate("intel.com/vf", devices)
     spread, spare = Strategy.LEAST_ALLOCATED, {own.sites["a0"]: 2}
     picked = pick_devices(
-        index.rank, count, index=index, strategy=spread, nodes=[0], freed_at={}, own=own, spare=spare
+        index.rank,
+        count,
+        index=index,
+        strategy=spread,
+        nodes=[0],
+        freed_at={},
+        located=own,
+        free_partners=spare,
     )
     assert picked.ids == expected

@@ -140,7 +140,7 @@ def test_pytorch_ci_infra_696_packing_keeps_a_socket_whole():
 def test_the_second_resource_follows_the_first_one():
     node = Node({0: {}, 1: {"nvidia.com/gpu": 2}}, gpu=4, vf=8)
     alone = node.place(VF, 1, strategy="least-allocated")
-    following = node.place(VF, 1, strategy="least-allocated", held_mask=mask_of([1]))
+    following = node.place(VF, 1, strategy="least-allocated", allocated_mask=mask_of([1]))
     assert (nodes_of(alone.choice.mask), nodes_of(following.choice.mask)) == ((0,), (1,))
     assert "beside the container's other devices: NUMA 1" in why(following)
 
@@ -148,29 +148,29 @@ def test_the_second_resource_follows_the_first_one():
 def test_room_for_what_such_containers_ask_for_beside_it():
     node = Node({0: {"nvidia.com/gpu": 4, "intel.com/sriov-nic": 4}, 1: {}}, gpu=4, vf=8)
     alone = node.place(VF, 1, strategy="most-allocated")
-    paired = node.place(VF, 1, strategy="most-allocated", rest={GPU: 1})
+    paired = node.place(VF, 1, strategy="most-allocated", pending={GPU: 1})
     assert (nodes_of(alone.choice.mask), nodes_of(paired.choice.mask)) == ((0,), (1,))
     assert why(paired).startswith("NUMA 1 alone has 1 nvidia.com/gpu free too")
 
 
 @pytest.mark.parametrize(
-    "rest",
+    "pending",
     [
         pytest.param({GPU: 5}, id="no-node-has-that-much"),
         pytest.param({ResourceName("example.com/unseen"): 1}, id="a-resource-without-state"),
         pytest.param({GPU: 1}, id="every-node-has-it"),
     ],
 )
-def test_a_rest_that_tell_no_nodes_apart_change_nothing(rest):
+def test_a_rest_that_tell_no_nodes_apart_change_nothing(pending):
     node = Node({0: {}, 1: {"nvidia.com/gpu": 2}}, gpu=4, vf=8)
-    placement = node.place(VF, 1, strategy="most-allocated", rest=rest)
+    placement = node.place(VF, 1, strategy="most-allocated", pending=pending)
     assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((1,), {})
 
 
 def test_the_containers_own_request_is_given_as_the_reason():
     node = Node({0: {"nvidia.com/gpu": 4, "intel.com/sriov-nic": 4}, 1: {}}, gpu=4, vf=8)
     placement = node.place(
-        VF, 1, strategy="most-allocated", rest={GPU: 1}, requested=frozenset({VF, GPU, "cpu"})
+        VF, 1, strategy="most-allocated", pending={GPU: 1}, requested=frozenset({VF, GPU, "cpu"})
     )
     assert nodes_of(placement.choice.mask) == (1,)
     assert why(placement).startswith(
@@ -210,7 +210,7 @@ def test_a_node_without_room_for_the_known_cpus_and_memory_is_passed_over(full, 
     """They could not be beside the devices there, wherever the kubelet takes them from."""
     node = Node({0: {"nvidia.com/gpu": 1, **full}, 1: {}}, gpu=4)
     placement = node.place(
-        GPU, 1, strategy="most-allocated", rest=CPU_AND_MEMORY, requested=frozenset({GPU, *CPU_AND_MEMORY})
+        GPU, 1, strategy="most-allocated", pending=CPU_AND_MEMORY, requested=frozenset({GPU, *CPU_AND_MEMORY})
     )
     assert nodes_of(placement.choice.mask) == (1,)
     assert why(placement).startswith(
@@ -235,7 +235,7 @@ def test_memory_that_the_kubelet_takes_from_several_nodes_together(held_from, ex
         1,
         strategy="most-allocated",
         weights="memory=0",
-        rest={MEMORY: 40 * GIB},
+        pending={MEMORY: 40 * GIB},
         requested={GPU, MEMORY},
     )
     assert nodes_of(placement.choice.mask) == expected
@@ -245,15 +245,15 @@ def test_memory_of_several_nodes_together_is_beside_devices_of_them_all():
     node = Node({0: {}, 1: {}, 2: {"memory": 120}}, gpu=2)
     block = MemoryBlock(MEMORY, 200 * GIB, (0, 1))
     node.pods += (PodUse("default", "large", (ContainerUse("c", memory=(block,)),)),)
-    rest = {MEMORY: 40 * GIB}
-    placement = node.place(GPU, 3, strategy="none", rest=rest, requested={GPU, MEMORY})
-    assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((0, 1), rest)
+    pending = {MEMORY: 40 * GIB}
+    placement = node.place(GPU, 3, strategy="none", pending=pending, requested={GPU, MEMORY})
+    assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((0, 1), pending)
 
 
 def test_room_for_devices_counts_more_than_room_for_cpus():
     node = Node({0: {"nvidia.com/gpu": 4}, 1: {"cpu": 64}}, gpu=4, vf=8)
-    rest = {GPU: 1, ResourceName("cpu"): 4}
-    placement = node.place(VF, 1, strategy="none", rest=rest, requested=frozenset({VF, *rest}))
+    pending = {GPU: 1, ResourceName("cpu"): 4}
+    placement = node.place(VF, 1, strategy="none", pending=pending, requested=frozenset({VF, *pending}))
     assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((1,), {GPU: 1})
 
 
@@ -281,20 +281,22 @@ def test_the_reason_names_the_cpus():
 
 def test_cpus_that_no_node_has_free_leave_the_choice_to_the_strategy():
     node = Node({0: {"cpu": 64, "nvidia.com/gpu": 1}, 1: {"cpu": 64}}, gpu=4)
-    rest = {ResourceName("cpu"): 4}
-    placement = node.place(GPU, 1, strategy="most-allocated", rest=rest, requested=frozenset({GPU, *rest}))
+    pending = {ResourceName("cpu"): 4}
+    placement = node.place(
+        GPU, 1, strategy="most-allocated", pending=pending, requested=frozenset({GPU, *pending})
+    )
     assert (nodes_of(placement.choice.mask), placement.choice.reasons.lacking) == ((0,), {})
 
 
 def test_what_is_held_counts_more_than_what_may_come():
     node = Node({0: {"nvidia.com/gpu": 4}, 1: {}}, gpu=4, vf=8)
-    placement = node.place(VF, 1, strategy="none", held_mask=mask_of([0]), rest={GPU: 1})
+    placement = node.place(VF, 1, strategy="none", allocated_mask=mask_of([0]), pending={GPU: 1})
     assert nodes_of(placement.choice.mask) == (0,)
 
 
 def test_a_request_that_no_single_node_holds_stays_near_what_is_held():
     node = Node({0: {}, 1: {}, 2: {}}, vf=2)
-    placement = node.place(VF, 3, strategy="none", held_mask=mask_of([2]))
+    placement = node.place(VF, 3, strategy="none", allocated_mask=mask_of([2]))
     assert nodes_of(placement.choice.mask) == (0, 2)
 
 
@@ -315,7 +317,7 @@ def test_devices_of_several_nodes_empty_the_fullest_first(strategy, expected):
 
 def test_fragmented_devices_still_stay_near_what_is_held():
     node = Node({n: {"nvidia.com/gpu": 3} for n in range(3)}, gpu=4)
-    placement = node.place(GPU, 2, strategy="none", held_mask=mask_of([2]))
+    placement = node.place(GPU, 2, strategy="none", allocated_mask=mask_of([2]))
     assert nodes_of(placement.choice.mask) == (0, 2)
 
 
@@ -386,16 +388,18 @@ device_ids = st.integers(0, 23).map(lambda number: DeviceId(f"d{number}"))
 
 @given(
     offered=st.sets(device_ids, max_size=24),
-    musts=st.lists(device_ids, max_size=3),
+    must_include=st.lists(device_ids, max_size=3),
     size=st.integers(-1, 26),
     strategy=st.sampled_from(Strategy),
     nodes=st.lists(st.lists(st.integers(0, 5), max_size=2, unique=True), min_size=20, max_size=20),
     groups=st.lists(st.sampled_from(["", "a", "b"]), min_size=20, max_size=20),
     held=st.integers(0, 63),
     used=st.sets(device_ids, max_size=12),
-    rest=st.dictionaries(st.sampled_from([GPU, VF]), st.integers(1, 9)),
+    pending=st.dictionaries(st.sampled_from([GPU, VF]), st.integers(1, 9)),
 )
-def test_any_request_gets_a_valid_answer(offered, musts, size, strategy, nodes, groups, held, used, rest):
+def test_any_request_gets_a_valid_answer(
+    offered, must_include, size, strategy, nodes, groups, held, used, pending
+):
     devices = [
         Device(DeviceId(f"d{i}"), nodes=tuple(sorted(on)), group=group)
         for i, (on, group) in enumerate(zip(nodes, groups, strict=True))
@@ -413,10 +417,10 @@ def test_any_request_gets_a_valid_answer(offered, musts, size, strategy, nodes, 
         return place(
             DeviceRequest(
                 GPU,
-                frozenset(order(offered | set(musts))),
-                tuple(musts),
+                frozenset(order(offered | set(must_include))),
+                tuple(must_include),
                 size,
-                Requester(held_mask=held, rest=rest),
+                Requester(allocated_mask=held, pending=pending),
             ),
             PlacementContext(
                 index=index_devices(devices),
@@ -427,9 +431,11 @@ def test_any_request_gets_a_valid_answer(offered, musts, size, strategy, nodes, 
         )
 
     placement = answer(sorted)
-    assert len(placement.ids) == len(set(placement.ids)) == min(max(size, 0), len(offered | set(musts)))
-    assert set(placement.ids) <= offered | set(musts)
-    assert set(musts) <= set(placement.ids) or size < len(set(musts))
+    assert (
+        len(placement.ids) == len(set(placement.ids)) == min(max(size, 0), len(offered | set(must_include)))
+    )
+    assert set(placement.ids) <= offered | set(must_include)
+    assert set(must_include) <= set(placement.ids) or size < len(set(must_include))
     assert placement == answer(lambda ids: sorted(ids, reverse=True))
     assert why(placement)
     if placement.choice.mask is not None and placement.choice.structural is not None:

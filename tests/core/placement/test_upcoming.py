@@ -16,14 +16,14 @@ LAYOUT = ["G G N", "G G N"]
         pytest.param({"offered": "N1.0 N1.1"}, 1, (0b10, "", "G2 G3"), id="the offer reveals the affinity"),
         pytest.param({"offered": "N1.0 N1.1"}, 2, (0b10, "", "G2 G3"), id="its GPUs just suffice"),
         pytest.param({"offered": "N1.0 N1.1"}, 3, (0b10, "G2 G3", "G0 G1"), id="it has too few GPUs"),
-        pytest.param({"musts": "N1.0 N1.1"}, 1, (0b10, "", "G2 G3"), id="it has too few VFs"),
+        pytest.param({"must_include": "N1.0 N1.1"}, 1, (0b10, "", "G2 G3"), id="it has too few VFs"),
     ],
 )
 def test_the_affinity_the_required_gpus_and_the_offer(vfs, gpus, expected):
     node = DecidingNode(LAYOUT)
-    request = node.request(VF, 3 if "musts" in vfs else 1, rest={GPU: gpus}, **vfs)
+    request = node.request(VF, 3 if "must_include" in vfs else 1, pending={GPU: gpus}, **vfs)
     call = upcoming_request(request, node.facts, GPU)
-    assert (call.affinity, " ".join(call.must_include), " ".join(sorted(call.offered))) == expected
+    assert (call.affinity, " ".join(call.must_include), " ".join(sorted(call.available))) == expected
 
 
 def test_the_plugin_chooses_once_for_the_gpus_of_another_container():

@@ -24,21 +24,21 @@ def test_the_other_numa_nodes_are_offered_in_the_order_of_the_strategy(strategy,
 
 def test_a_numa_node_without_a_nic_is_offered_last():
     node = DecidingNode(["(GN)", "G", "(GN)"], plugins={GPU: "vendor"})
-    node.decide(GPU, 1, rest={VF: 1})
+    node.decide(GPU, 1, pending={VF: 1})
     assert node.calls[0].available == ("G0", "G2", "G1")
 
 
 @pytest.mark.parametrize(
-    ("layout", "resource", "size", "rest", "expected"),
+    ("layout", "resource", "size", "pending", "expected"),
     [
         pytest.param("G G (GN)", GPU, 1, {}, "G1", id="GPUs that cost no pair"),
         pytest.param("G G N", GPU, 1, {VF: 1}, "G1", id="GPUs that are equally far from the NIC"),
         pytest.param("N N", VF, 2, {}, "N0.0 N1.1", id="the VFs of a bond's last port"),
     ],
 )
-def test_the_plugin_breaks_a_tie(layout, resource, size, rest, expected):
+def test_the_plugin_breaks_a_tie(layout, resource, size, pending, expected):
     node = DecidingNode([layout], plugins={resource: "numaplace"}, strategy="least-allocated")
-    assert node.ids(resource, size, rest=rest, respond=last_ones) == expected
+    assert node.ids(resource, size, pending=pending, respond=last_ones) == expected
 
 
 def test_the_plugins_links_stand_if_there_are_too_many_sets_to_compare():
@@ -51,7 +51,7 @@ def test_gpus_that_were_chosen_in_advance_are_not_used_for_another_offer():
     limits = {GPU: 1, VF: 1}
     container = {"pod": Pod("uid", "default", "p", (Container("main", limits, limits),)), "container": "main"}
     node = DecidingNode(["(GN) (GN) (GN)"], plugins={GPU: "vendor"})
-    assert node.ids(VF, 1, rest={GPU: 1}, **container) == "N0.0"
+    assert node.ids(VF, 1, pending={GPU: 1}, **container) == "N0.0"
     assert node.ids(GPU, 1, offered="G1 G2", **container) == "G1"
 
 

@@ -62,7 +62,7 @@ def test_of_two_containers_with_one_amount_the_earlier_calls_first(key, held, co
     specs = specs_of({"specs": {"p": {key: {"gpu": 1, "vf": 1}, "c1": {"fpga": 1, "vf": 1}}}})
     admission = AdmissionLog().admission_for(first((listed("p", held),)).entries, full("vf"))
     found = attribute(admission, full("vf"), 1, specs=specs, is_preference=True)
-    assert (found.container, set(found.rest)) == (container, set(map(full, rest)))
+    assert (found.container, set(found.pending)) == (container, set(map(full, rest)))
 
 
 @pytest.mark.parametrize("case", cases("attribution.yaml"), ids=lambda case: case["id"])
@@ -80,7 +80,7 @@ def test_who_asks_for_what(case):
     wanted = case.get("request")
     assert found.request == (wanted and {full(name): amount for name, amount in wanted.items()})
     if "rest" in case:
-        assert found.rest == {full(name): amount for name, amount in case["rest"].items()}
+        assert found.pending == {full(name): amount for name, amount in case["rest"].items()}
     if "later" in case:
         assert found.later == {full(name): amount for name, amount in case["later"].items()}
     if "held" in case:

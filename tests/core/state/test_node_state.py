@@ -49,7 +49,7 @@ def test_an_attribution_changes_nothing():
 def test_without_an_attribution_nothing_is_known_of_the_container():
     nic = DeviceBlock("example.com/nic", ("n0",))
     state = see(START, PodUse("default", "a", (ContainerUse("main", (nic,)),)))
-    assert requester_of(state, attributed(state)).held == {"example.com/nic": {"n0"}}
+    assert requester_of(state, attributed(state)).allocated == {"example.com/nic": {"n0"}}
     assert requester_of(state, None) == Requester()
 
 
@@ -59,7 +59,7 @@ def test_a_usual_companion_that_the_container_has_is_not_expected_again(has_nic,
     earlier = PodUse("default", "a", (ContainerUse("main", (DeviceBlock(GPU, ("g0",)), nics[0])),))
     asking = PodUse("default", "b", (ContainerUse("main", (nics[1],) if has_nic else ()),))
     state = see(see(START, earlier), earlier, asking, at=2.0)
-    assert requester_of(state, attributed(state)).rest == rest
+    assert requester_of(state, attributed(state)).pending == rest
 
 
 def test_an_answer_says_whose_the_grant_is_and_since_when_a_list_shows_it():

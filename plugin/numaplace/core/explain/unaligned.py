@@ -73,7 +73,11 @@ def _devices(
     for name, size in wanted.devices:
         rest = {other: amount for other, amount in wanted.total.items() if other not in (name, *held)}
         requester = Requester(
-            requested=frozenset(wanted.total), rest=rest, held=held, held_mask=held_mask, cpu_mask=beside
+            requested=frozenset(wanted.total),
+            pending=rest,
+            allocated=held,
+            allocated_mask=held_mask,
+            cpu_mask=beside,
         )
         ids = _chosen(DeviceRequest(name, free_devices(snapshot, name), (), size, requester), node)
         held[name] = frozenset(ids)

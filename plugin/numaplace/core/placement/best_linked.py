@@ -26,8 +26,8 @@ def better_linked_sets(
     chosen: Collection[DeviceId],
     groups: Sequence[Ids],
     *,
-    offered: Ids,
-    musts: Collection[DeviceId],
+    available: Ids,
+    must_include: Collection[DeviceId],
     index: DeviceIndex,
 ) -> SetsByMask:
     """Return the sets with the most links, and of those the ones on the fewest NUMA nodes.
@@ -35,10 +35,10 @@ def better_linked_sets(
     Each includes the ``musts``. There are none if ``chosen`` has as many links, or if there are too many sets
     to compare, which takes more than ten GPUs.
     """
-    count = len(chosen) - len(musts)
-    if len(chosen) < 2 or comb(len(offered), count) > MAX_COMBINATIONS:
+    count = len(chosen) - len(must_include)
+    if len(chosen) < 2 or comb(len(available), count) > MAX_COMBINATIONS:
         return {}
-    sets = (frozenset((*musts, *more)) for more in combinations(index.ordered(offered), count))
+    sets = (frozenset((*must_include, *others)) for others in combinations(index.ordered(available), count))
     links = {gpus: linked_pairs(gpus, groups) for gpus in sets}
     most = max(links.values())
     if most == linked_pairs(chosen, groups):

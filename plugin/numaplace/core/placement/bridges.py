@@ -29,7 +29,7 @@ PAIR, QUAD = 2, 4
 
 Gpus = Mapping[DeviceId, int]
 """The GPUs to compare, with their NUMA masks."""
-Questions = Generator[PreferredCall, Sequence[DeviceId], list[Ids]]
+BridgeSearch = Generator[PreferredCall, Sequence[DeviceId], list[Ids]]
 """Yields each call to the plugin, receives its unchecked response, and returns the bridges."""
 
 
@@ -53,41 +53,47 @@ def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids)
     ]
 
 
-def learn_bridges(resource: ResourceName, gpus: Gpus) -> Questions:
+def learn_bridges(resource: ResourceName, gpus: Gpus) -> BridgeSearch:
     """Find the bridges among the GPUs, with at most 10 calls."""
-    bridges = yield from _pairs(resource, gpus)
+    bridges = yield from _find_pairs(resource, gpus)
     # The plugin pads any other number of GPUs, and its best set could then contain the padding.
     if len(gpus) == 2 * QUAD:
-        bridges += yield from _quads(resource, tuple(gpus))
+        bridges += yield from _find_quads(resource, tuple(gpus))
     return bridges
 
 
-def _pairs(resource: ResourceName, gpus: Gpus) -> Questions:
+def _find_pairs(resource: ResourceName, gpus: Gpus) -> BridgeSearch:
     bridges: list[Ids] = []
-    rest = tuple(gpus)
-    while len(rest) >= PAIR:
-        response = rest if len(rest) == PAIR else (yield PreferredCall(resource, rest, (), PAIR))
-        best = tuple(gpu for gpu in rest if gpu in response)
+    remaining = tuple(gpus)
+    while len(remaining) >= PAIR:
+        response = (
+            remaining if len(remaining) == PAIR else (yield PreferredCall(resource, remaining, (), PAIR))
+        )
+        best = tuple(gpu for gpu in remaining if gpu in response)
         if len(best) != PAIR:
             break
         # The last two GPUs of a NUMA node beat all others that are left, even without a bridge. So a GPU of
         # an earlier bridge competes too, if possible from that NUMA node.
-        earlier = sorted((gpu for gpu in gpus if gpu not in rest), key=lambda gpu: gpus[gpu] != gpus[best[0]])
-        rest = tuple(gpu for gpu in rest if gpu not in best)
-        if set(best) != set((yield _with_rivals_first(resource, best, (*earlier[:1], *rest)))):
+        earlier = sorted(
+            (gpu for gpu in gpus if gpu not in remaining), key=lambda gpu: gpus[gpu] != gpus[best[0]]
+        )
+        remaining = tuple(gpu for gpu in remaining if gpu not in best)
+        if set(best) != set((yield _with_rivals_first(resource, best, (*earlier[:1], *remaining)))):
             break
         bridges.append(frozenset(best))
     return bridges
 
 
-def _quads(resource: ResourceName, gpus: tuple[DeviceId, ...]) -> Questions:
+def _find_quads(resource: ResourceName, gpus: tuple[DeviceId, ...]) -> BridgeSearch:
     response = yield PreferredCall(resource, gpus, (), QUAD)
     best = tuple(gpu for gpu in gpus if gpu in response)
-    rest = tuple(gpu for gpu in gpus if gpu not in best)
-    if len(best) != QUAD or set(best) != set((yield _with_rivals_first(resource, best, rest))):
+    remaining = tuple(gpu for gpu in gpus if gpu not in best)
+    if len(best) != QUAD or set(best) != set((yield _with_rivals_first(resource, best, remaining))):
         return []
-    is_rest_as_good = set(rest) == set((yield PreferredCall(resource, (*rest, *best), (), QUAD)))
-    return [frozenset(best), frozenset(rest)] if is_rest_as_good else [frozenset(best)]
+    is_remaining_as_good = set(remaining) == set(
+        (yield PreferredCall(resource, (*remaining, *best), (), QUAD))
+    )
+    return [frozenset(best), frozenset(remaining)] if is_remaining_as_good else [frozenset(best)]
 
 
 def _with_rivals_first(

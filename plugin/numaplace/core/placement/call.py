@@ -60,18 +60,18 @@ class NodeFacts:
 class DeviceRequest:
     """The kubelet's call, and the container behind it as far as it is known.
 
-    ``offered`` is free of ``must_include``.
+    ``available`` is free of ``must_include``.
     ``within`` is the mask of the NUMA nodes that a strict policy confines it to; 0 for any. ``free_cpus``
     count by NUMA node, if exclusive CPUs follow the devices. ``fitting`` is the result of ``fitting_masks``,
     if the caller has it. A predicted call has the Topology Manager's ``affinity`` of the real one.
     """
 
     resource: ResourceName
-    offered: Ids
+    available: Ids
     must_include: tuple[DeviceId, ...]
     size: int
     requester: Requester = field(default_factory=Requester)
-    within: int = 0
+    strict_mask: int = 0
     affinity: int | None = None
     free_cpus: Mapping[int, int] = field(default_factory=dict)
     fitting: Fitting | None = None

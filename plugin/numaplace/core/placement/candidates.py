@@ -32,7 +32,7 @@ class Fitting:
     counts: MaskCounts
 
     @property
-    def offered(self) -> int:
+    def available_mask(self) -> int:
         """The mask of all NUMA nodes with offered devices."""
         return union_of(self.counts)
 
@@ -46,12 +46,12 @@ def fitting_masks(
     topology: NumaTopology,
 ) -> Fitting:
     """Return the candidates of a request as the kubelet sent it: they do not depend on the node's state."""
-    musts = list(dict.fromkeys(must_include))[: max(size, 0)]
+    included = list(dict.fromkeys(must_include))[: max(size, 0)]
     pool = frozenset(available)
     if must_include:
-        pool = pool.difference(must_include).union(musts)
+        pool = pool.difference(must_include).union(included)
     counts = {mask: count for mask, count in Counter(map(index.mask.get, pool)).items() if mask}
-    required = [index.mask.get(device_id, 0) for device_id in musts]
+    required = [index.mask.get(device_id, 0) for device_id in included]
     return Fitting(candidate_masks(counts, size, required=required, topology=topology), counts)
 
 
@@ -71,53 +71,63 @@ def candidate_masks(
     nodes = nodes_of(union_of(counts))
     if size <= 0 or sum(counts.values()) < size:
         return ()
-    musts = tuple(mask for mask in required if mask)
-    fixed = union_of(mask for mask in musts if width(mask) == 1)
-    free = [node for node in nodes if not fixed & (1 << node)]
+    required_masks = tuple(mask for mask in required if mask)
+    required_nodes = union_of(mask for mask in required_masks if width(mask) == 1)
+    other_nodes = [node for node in nodes if not required_nodes & (1 << node)]
     orders: list[list[int]] = []
-    for wanted in range(max(1, width(fixed)), len(nodes) + 1):
-        extra = wanted - width(fixed)
-        if extra > len(free) or (extra > 1 and not _may_fit(counts, free, fixed, extra=extra, size=size)):
+    for node_count in range(max(1, width(required_nodes)), len(nodes) + 1):
+        extra = node_count - width(required_nodes)
+        if extra > len(other_nodes) or (
+            extra > 1 and not _may_fit(counts, other_nodes, required_nodes, extra=extra, size=size)
+        ):
             continue
-        if comb(len(free), extra) <= MAX_COMBINATIONS:
-            grown = [fixed | mask_of(chosen) for chosen in combinations(free, extra)]
+        if comb(len(other_nodes), extra) <= MAX_COMBINATIONS:
+            grown = [required_nodes | mask_of(chosen) for chosen in combinations(other_nodes, extra)]
         else:
-            orders = orders or _growth_orders(counts, free, fixed, topology=topology)
-            grown = [fixed | mask_of(order[:extra]) for order in orders]
+            orders = orders or _growth_orders(counts, other_nodes, required_nodes, topology=topology)
+            grown = [required_nodes | mask_of(order[:extra]) for order in orders]
         fitting = sorted(
-            {m for m in grown if count_in(counts, m) >= size and all(m & must for must in musts)}
+            {
+                m
+                for m in grown
+                if count_in(counts, m) >= size and all(m & required_mask for required_mask in required_masks)
+            }
         )
         if fitting:
             return tuple(fitting)
-    return (union_of(counts) | fixed,)
+    return (union_of(counts) | required_nodes,)
 
 
-def _may_fit(counts: MaskCounts, free: list[int], fixed: int, *, extra: int, size: int) -> bool:
+def _may_fit(
+    counts: MaskCounts, other_nodes: list[int], required_nodes: int, *, extra: int, size: int
+) -> bool:
     """Return false if ``extra`` more nodes cannot be enough: skips widths without walking them."""
-    most = sorted((count_in(counts, 1 << node) for node in free), reverse=True)[:extra]
-    return count_in(counts, fixed) + sum(most) >= size
+    most = sorted((count_in(counts, 1 << node) for node in other_nodes), reverse=True)[:extra]
+    return count_in(counts, required_nodes) + sum(most) >= size
 
 
 def _growth_orders(
-    counts: MaskCounts, free: list[int], fixed: int, *, topology: NumaTopology
+    counts: MaskCounts, other_nodes: list[int], required_nodes: int, *, topology: NumaTopology
 ) -> list[list[int]]:
-    """Return two orders from each node, in which to add the others to ``fixed`` one by one.
+    """Return two orders from each node, in which to add the others to ``required_nodes`` one by one.
 
     By device count alone, and by distance to what is in the mask already. Masks of all widths are their
     beginnings, so a machine of n nodes costs n times n squared steps in all.
     """
-    held = {node: count_in(counts, 1 << node) for node in free}
-    by_count = sorted(free, key=lambda node: (-held[node], node))
+    device_counts = {node: count_in(counts, 1 << node) for node in other_nodes}
+    by_count = sorted(other_nodes, key=lambda node: (-device_counts[node], node))
     orders = []
-    for start in free:
+    for start in other_nodes:
         orders.append([start, *(node for node in by_count if node != start)])
         order = [start]
-        there = (*nodes_of(fixed), start)
+        start_nodes = (*nodes_of(required_nodes), start)
         remoteness = {
-            node: sum(topology.distance(other, node) for other in there) for node in free if node != start
+            node: sum(topology.distance(other, node) for other in start_nodes)
+            for node in other_nodes
+            if node != start
         }
         while remoteness:
-            nearest = min(remoteness, key=lambda node: (remoteness[node], -held[node], node))
+            nearest = min(remoteness, key=lambda node: (remoteness[node], -device_counts[node], node))
             del remoteness[nearest]
             order.append(nearest)
             for node in remoteness:

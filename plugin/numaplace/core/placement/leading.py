@@ -11,30 +11,30 @@ from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, Ids
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.best_linked import SetsByMask
-from numaplace.core.placement.matching import Match, Matcher, Spot
-from numaplace.core.placement.partners import Leads, spots_of
+from numaplace.core.placement.matching import Match, Matcher, PortUse
+from numaplace.core.placement.partners import Leads, port_uses_of
 from numaplace.util.deadline import Interrupt
 
 
 class LocalCpus(NamedTuple):
     """The exclusive CPUs that numaplace will take beside a container's devices, and the free ones by node."""
 
-    wanted: int
+    requested: int
     free: Mapping[int, int]
 
 
-class Leading:
+class LeaderSearch:
     """The best ``size`` devices of each candidate mask.
 
-    ``pools`` are the offered devices. ``musts`` count in ``size``.
+    ``pools`` are the offered devices. ``must_include`` count in ``size``.
     If there are ``sets``, the devices must be one of them.
     """
 
     def __init__(
         self,
-        own: Located,
+        located: Located,
         pools: Mapping[Port, Ids],
-        musts: Ids,
+        must_include: Ids,
         size: int,
         *,
         role: Leads,
@@ -43,13 +43,15 @@ class Leading:
         interrupt: Interrupt,
         sets: SetsByMask,
     ) -> None:
-        self._own, self._pools, self._cpus, self._topology = own, pools, cpus, topology
-        self._held = [*spots_of(own, musts), *role.fellows]
-        size += sum(spot.held for spot in role.fellows)
+        self._located, self._pools, self._cpus, self._topology = located, pools, cpus, topology
+        self._allocated = [*port_uses_of(located, must_include), *role.other_leaders]
+        size += sum(use.allocated for use in role.other_leaders)
         # A device counts as fed with half of its share: its threads can then run beside it.
-        half = max(1, cpus.wanted // (2 * size)) if cpus else 1
-        feeds = {node: free // half for node, free in cpus.free.items()} if cpus else {}
-        self._matcher = Matcher(topology, role.networks, size=size, feeds=feeds, interrupt=interrupt)
+        half_share = max(1, cpus.requested // (2 * size)) if cpus else 1
+        cpu_capacity = {node: free // half_share for node, free in cpus.free.items()} if cpus else {}
+        self._matcher = Matcher(
+            topology, role.networks, size=size, cpu_capacity=cpu_capacity, interrupt=interrupt
+        )
         self._sets = sets
         self._best: dict[int, Match] = {}
 
@@ -61,46 +63,53 @@ class Leading:
         """Return how many devices have CPUs on their NUMA node, and how near all wanted CPUs can be."""
         if self._cpus is None:
             return 0, 0
-        wanted, free = self._cpus
-        around = self._topology.neighborhoods
-        near = min(wanted, sum(free.get(node, 0) for node in nodes_of(mask)))
-        for level, areas in enumerate(zip(*(around.get(node, ()) for node in nodes_of(mask)), strict=False)):
-            near += min(wanted, sum(free.get(node, 0) for node in around if around[node][level] in areas))
-        return self._match(mask).fed, near
+        requested, free = self._cpus
+        neighborhoods = self._topology.neighborhoods
+        near = min(requested, sum(free.get(node, 0) for node in nodes_of(mask)))
+        for level, areas in enumerate(
+            zip(*(neighborhoods.get(node, ()) for node in nodes_of(mask)), strict=False)
+        ):
+            near += min(
+                requested,
+                sum(free.get(node, 0) for node in neighborhoods if neighborhoods[node][level] in areas),
+            )
+        return self._match(mask).with_local_cpus, near
 
     def best_of(self, ranked: Sequence[DeviceId]) -> list[DeviceId]:
         """Return the best of these offered devices, in their order. Earlier ones win among equals."""
         port_of = {device: port for port, ids in self._pools.items() for device in ids}
-        free = [Spot(port, 0, len(list(run))) for port, run in groupby(ranked, port_of.__getitem__)]
-        wanted = self._matcher.best([*self._held, *free]).taken
+        free = [PortUse(port, 0, len(list(run))) for port, run in groupby(ranked, port_of.__getitem__)]
+        counts = self._matcher.best([*self._allocated, *free]).taken
         chosen = []
         for device in ranked:
-            if wanted[port_of[device]]:
-                wanted[port_of[device]] -= 1
+            if counts[port_of[device]]:
+                counts[port_of[device]] -= 1
                 chosen.append(device)
         return chosen
 
     def best_sets(self, mask: int) -> list[Ids]:
         """Return the mask's sets with the best match."""
-        best = _merits(self._match(mask))
-        return [gpus for gpus in self._sets[mask] if _merits(self._match_of(gpus)) == best]
+        best = _match_rank(self._match(mask))
+        return [gpus for gpus in self._sets[mask] if _match_rank(self._match_of(gpus)) == best]
 
     def _match_of(self, devices: Ids) -> Match:
-        free = [Spot(port, 0, len(ids & devices)) for port, ids in self._pools.items() if ids & devices]
-        return self._matcher.best([*self._held, *free])
+        free = [PortUse(port, 0, len(ids & devices)) for port, ids in self._pools.items() if ids & devices]
+        return self._matcher.best([*self._allocated, *free])
 
     def _match(self, mask: int) -> Match:
         if mask in self._best:
             return self._best[mask]
         if self._sets:
-            self._best[mask] = max(map(self._match_of, self._sets[mask]), key=_merits)
+            self._best[mask] = max(map(self._match_of, self._sets[mask]), key=_match_rank)
         else:
             free = [
-                Spot(port, 0, len(ids)) for port, ids in self._pools.items() if port.mask & mask or not mask
+                PortUse(port, 0, len(ids))
+                for port, ids in self._pools.items()
+                if port.mask & mask or not mask
             ]
-            self._best[mask] = self._matcher.best([*self._held, *free])
+            self._best[mask] = self._matcher.best([*self._allocated, *free])
         return self._best[mask]
 
 
-def _merits(match: Match) -> tuple[int, int]:
-    return match.worth, match.fed
+def _match_rank(match: Match) -> tuple[int, int]:
+    return match.worth, match.with_local_cpus

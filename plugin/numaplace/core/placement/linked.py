@@ -28,40 +28,42 @@ class _Rank(NamedTuple):
     """The lowest rank is taken first. Depths count from the narrowest area."""
 
     depth_shared_with_container: int
-    depth_that_holds_the_rest: int
+    depth_that_holds_the_request: int
     best_fit: list[tuple[bool, int]]
     """From that depth outwards: whether an idle area would be broken, and its free devices."""
     largest_part: list[int]
     """From that depth inwards: the free devices, negated."""
 
 
-def has_links(own: Located) -> bool:
+def has_links(located: Located) -> bool:
     """Return whether any two devices share a link or a host bridge, without which all of them rank alike."""
-    return bool(own.links.tiers) or len({port.site[Level.PHB] for port in own.ports} - {""}) < len(own.sites)
+    return bool(located.links.tiers) or len({port.site[Level.PHB] for port in located.ports} - {""}) < len(
+        located.sites
+    )
 
 
 class LinkedGpus:
     """Follows the ``free`` devices of a resource while one container, which ``holds`` some, takes more."""
 
-    def __init__(self, own: Located, free: Ids, *, holds: Ids, grouped: bool) -> None:
-        self._positions = list(_positions(own, free | holds, grouped=grouped))
+    def __init__(self, located: Located, free: Ids, *, allocated: Ids, grouped: bool) -> None:
+        self._positions = list(_positions(located, free | allocated, grouped=grouped))
         self._capacity, self._free = Counter[_Area](), Counter[_Area]()
-        self._held: set[_Area] = set()
+        self._allocated_areas: set[_Area] = set()
         for areas, ids in self._positions:
             count = len(ids & free)
             for area in areas:
                 self._capacity[area] += len(ids)
                 self._free[area] += count
-            if ids & holds:
-                self._held.update(areas)
+            if ids & allocated:
+                self._allocated_areas.update(areas)
 
     def ranks(self, pool: Iterable[DeviceId], need: int) -> dict[DeviceId, _Rank]:
         """Rank each device as the first of ``need`` more."""
-        wanted = frozenset(pool)
+        candidates = frozenset(pool)
         ranks: dict[DeviceId, _Rank] = {}
         for areas, ids in self._positions:
-            if here := ids & wanted:
-                ranks.update(dict.fromkeys(here, self._rank(areas, need)))
+            if ids_here := ids & candidates:
+                ranks.update(dict.fromkeys(ids_here, self._rank(areas, need)))
         return ranks
 
     def take(self, pool: Sequence[DeviceId], need: int) -> list[DeviceId]:
@@ -75,30 +77,30 @@ class LinkedGpus:
             best = min(waiting, key=lambda areas: self._rank(areas, need - len(chosen)))
             taken = waiting.pop(best)[: need - len(chosen)]
             chosen += taken
-            self._held.update(best)
+            self._allocated_areas.update(best)
             self._free.subtract(dict.fromkeys(best, len(taken)))
         return chosen
 
     def _rank(self, areas: _Position, need: int) -> _Rank:
         free = self._free
-        shared = next((area[0] for area in areas if area in self._held), len(areas))
+        shared = next((area[0] for area in areas if area in self._allocated_areas), len(areas))
         fits = next((area[0] for area in areas if free[area] >= need), len(areas))
         best_fit = [(need < free[area] == self._capacity[area], free[area]) for area in areas[fits:]]
         return _Rank(shared, fits, best_fit, [-free[area] for area in reversed(areas[:fits])])
 
 
-def _positions(own: Located, offered: Ids, *, grouped: bool) -> Iterator[tuple[_Position, Ids]]:
+def _positions(located: Located, available: Ids, *, grouped: bool) -> Iterator[tuple[_Position, Ids]]:
     """Yield each position with its devices, including offered ones that are not located yet."""
-    tiers = own.links.tiers if own.direct_links else ()
+    tiers = located.links.tiers if located.direct_links else ()
     bridge_of = [{gpu: group for group in tier for gpu in group} for tier in tiers]
-    ports = {**own.ports}
-    for port, ids in own.by_port(offered).items():
+    ports = {**located.ports}
+    for port, ids in located.by_port(available).items():
         ports[port] = ports.get(port, ids) | ids
-    for port, located in ports.items():
+    for port, ids_at_port in ports.items():
         on_bus = [name or port for name in (port.name if grouped else "", *port.site[: Level.NODE])]
         if not tiers:
-            yield tuple(enumerate(on_bus)), located
+            yield tuple(enumerate(on_bus)), ids_at_port
             continue
-        for gpu in located:
+        for gpu in ids_at_port:
             names: list[str | Port | Ids] = [*(tier.get(gpu, gpu) for tier in bridge_of), *on_bus]
             yield tuple(enumerate(names)), frozenset({gpu})

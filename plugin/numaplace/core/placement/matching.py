@@ -61,7 +61,7 @@ _CRITERIA = (
 
 
 def _unit(criterion: Criterion) -> int:
-    """Return the worth of one point in the criterion's digit. The lowest digit is ``_EARLIER_SPOT``."""
+    """Return the worth of one point in the criterion's digit. The lowest digit is ``_EARLIER_PORT``."""
     return int(_BASE ** (len(_CRITERIA) - sorted(_CRITERIA).index(criterion)))
 
 
@@ -74,7 +74,7 @@ _LOCAL_CPUS = _unit(Criterion.LOCAL_CPUS)
 _GPUS_WITHOUT_A_NIC = _unit(Criterion.GPUS_WITHOUT_A_NIC)
 _IDLE_PORTS = _unit(Criterion.IDLE_PORTS)
 _EVEN_PORTS = _unit(Criterion.EVEN_PORTS)
-_EARLIER_SPOT = 1
+_EARLIER_PORT = 1
 """Stands for all later criteria, by which the caller has sorted the spots. It identifies a gain's spot."""
 
 _MOST_USED = 1023
@@ -84,32 +84,32 @@ _RIVALS = 4
 """A way is compared with the most promising ways only. Keeping a beaten way costs time, not exactness."""
 
 
-class Spot(NamedTuple):
-    """Counts a port's devices: ``held`` by the container, ``free`` for it, and ``used`` by others."""
+class PortUse(NamedTuple):
+    """Counts a port's devices: ``allocated`` by the container, ``free`` for it, and ``used`` by others."""
 
     port: Port
-    held: int
-    free: int = 0
-    used: int = 0
+    allocated: int
+    available: int = 0
+    used_by_others: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class Network:
-    """The ports of one kind of traffic. The container is to get ``wanted`` of their free devices."""
+    """The ports of one kind of traffic. The container is to get ``needed`` of their free devices."""
 
-    spots: Sequence[Spot]
-    wanted: int = 0
+    port_uses: Sequence[PortUse]
+    needed: int = 0
 
 
 class Match(NamedTuple):
     """The leaders' ports, and their merits in order.
 
-    ``worth`` has the digits from ``GPUDIRECT_REACH`` to ``SAME_SWITCH``, and ``fed`` is that of
+    ``worth`` has the digits from ``GPUDIRECT_REACH`` to ``SAME_SWITCH``, and ``with_local_cpus`` is that of
     ``LOCAL_CPUS``. The later criteria do not choose between NUMA nodes.
     """
 
     worth: int
-    fed: int
+    with_local_cpus: int
     taken: Counter[Port]
 
 
@@ -120,8 +120,8 @@ class _Member(NamedTuple):
     """
 
     route: tuple[str, ...]
-    held: int
-    free: int
+    allocated: int
+    available: int
     port: Port
     network: int = 0
     gains: tuple[int, ...] = ()
@@ -140,16 +140,16 @@ _Ways = dict[int, list[_Way]]
 
 
 def best_followers(
-    topology: NumaTopology, leaders: Sequence[Spot], network: Network, *, lacking: Collection[str]
+    topology: NumaTopology, leaders: Sequence[PortUse], network: Network, *, without_nic: Collection[str]
 ) -> list[Port]:
     """Return the port of each wanted device, the best first.
 
     Among equally near ports, one below a root port that is ``lacking`` a NIC wins, then the least used, then
     that of which the container has the fewest devices, then the earlier one.
     """
-    size = sum(leader.held for leader in leaders)
-    (gains,) = Matcher(topology, [network], size=size, lacking=lacking).best_way(leaders).gains
-    return [network.spots[_fewer_is_better(_digit(gain, _EARLIER_SPOT))].port for gain in gains]
+    size = sum(leader.allocated for leader in leaders)
+    (gains,) = Matcher(topology, [network], size=size, without_nic=without_nic).best_way(leaders).gains
+    return [network.port_uses[_fewer_is_better(_digit(gain, _EARLIER_PORT))].port for gain in gains]
 
 
 def _digit(worth: int, unit: int) -> int:
@@ -165,7 +165,7 @@ class Matcher:
     """Finds the best leaders for a container that has ``size`` of them in the end.
 
     ``feeds`` has the number of leaders for which each NUMA node has CPUs. One instance serves all candidate
-    masks of a request, and computes their common areas once. ``lacking`` is for ``best_followers``.
+    masks of a request, and computes their common areas once. ``without_nic`` is for ``best_followers``.
     """
 
     def __init__(
@@ -174,122 +174,152 @@ class Matcher:
         networks: Sequence[Network],
         *,
         size: int,
-        feeds: Mapping[int, int] | None = None,
-        lacking: Collection[str] | None = None,
+        cpu_capacity: Mapping[int, int] | None = None,
+        without_nic: Collection[str] | None = None,
         interrupt: Interrupt = never,
     ) -> None:
         self._neighborhoods = topology.neighborhoods
-        self._numa = len(next(iter(self._neighborhoods.values()), ()))
-        self._root = self._numa + Level.NODE - GPUDIRECT
-        self._worths = (*[_NIC_DISTANCE] * (self._root + 1), *[_SAME_SWITCH] * GPUDIRECT)
-        self._size, self._feeds, self._lacking, self._interrupt = size, feeds or {}, lacking, interrupt
+        self._numa_depth = len(next(iter(self._neighborhoods.values()), ()))
+        self._root_port_depth = self._numa_depth + Level.NODE - GPUDIRECT
+        self._pair_worths = (*[_NIC_DISTANCE] * (self._root_port_depth + 1), *[_SAME_SWITCH] * GPUDIRECT)
+        self._size, self._cpu_capacity, self._without_nic, self._interrupt = (
+            size,
+            cpu_capacity or {},
+            without_nic,
+            interrupt,
+        )
         self._networks = networks
-        self._wanted = [network.wanted for network in networks]
-        self._each = [
-            -(-(network.wanted + sum(spot.held for spot in network.spots)) // max(size, 1))
+        self._needed = [network.needed for network in networks]
+        self._per_leader = [
+            -(-(network.needed + sum(use.allocated for use in network.port_uses)) // max(size, 1))
             for network in networks
         ]
-        self._known: dict[tuple[int, tuple[_Member, ...], int, int], _Ways] = {}
-        self._above: dict[int, tuple[str, ...]] = {}
-        self._homes: dict[str, int] = {}
+        self._ways_cache: dict[tuple[int, tuple[_Member, ...], int, int], _Ways] = {}
+        self._numa_routes: dict[int, tuple[str, ...]] = {}
+        self._root_port_masks: dict[str, int] = {}
         self._followers: list[_Member] | None = None
 
-    def best(self, leaders: Sequence[Spot]) -> Match:
+    def best(self, leaders: Sequence[PortUse]) -> Match:
         """Return the best way to fill up the leaders that are held. Earlier spots win among equals."""
         way = self.best_way(leaders)
         total = _total(way)
         return Match(total // _SAME_SWITCH, _digit(total, _LOCAL_CPUS), Counter(way.taken))
 
-    def best_way(self, leaders: Sequence[Spot]) -> _Way:
+    def best_way(self, leaders: Sequence[PortUse]) -> _Way:
         if self._followers is None:
             # A plugin may publish a device without a NUMA node that its neighbor has.
-            spots = (*leaders, *(spot for network in self._networks for spot in network.spots))
-            self._homes = {spot.port.site[GPUDIRECT]: spot.port.mask for spot in spots if spot.port.mask}
-            self._homes.pop("", None)
-            self._followers = list(self._members())
-        members = tuple(_Member(self._route(port), held, free, port) for port, held, free, _ in leaders)
-        count = min(self._size - sum(one.held for one in members), sum(one.free for one in members))
-        return max(self._area(0, members, self._followers, least=count, most=count)[count], key=_total)
+            port_uses = (*leaders, *(use for network in self._networks for use in network.port_uses))
+            self._root_port_masks = {
+                use.port.site[GPUDIRECT]: use.port.mask for use in port_uses if use.port.mask
+            }
+            self._root_port_masks.pop("", None)
+            self._followers = list(self._follower_members())
+        members = tuple(
+            _Member(self._route(port), allocated, available, port)
+            for port, allocated, available, _ in leaders
+        )
+        count = min(self._size - sum(one.allocated for one in members), sum(one.available for one in members))
+        return max(
+            self._ways_in_area(0, members, self._followers, least=count, most=count)[count], key=_total
+        )
 
     def _route(self, port: Port) -> tuple[str, ...]:
-        mask = port.mask or self._homes.get(port.site[GPUDIRECT], 0)
-        if mask not in self._above:
+        mask = port.mask or self._root_port_masks.get(port.site[GPUDIRECT], 0)
+        if mask not in self._numa_routes:
             node = nodes_of(mask)[0] if mask else -1
-            self._above[mask] = (*self._neighborhoods.get(node, ("unknown",) * self._numa), str(node))
-        return (*self._above[mask], *port.site[Level.PHB :: -1], "")
+            self._numa_routes[mask] = (
+                *self._neighborhoods.get(node, ("unknown",) * self._numa_depth),
+                str(node),
+            )
+        return (*self._numa_routes[mask], *port.site[Level.PHB :: -1], "")
 
-    def _members(self) -> Iterable[_Member]:
+    def _follower_members(self) -> Iterable[_Member]:
         for number, network in enumerate(self._networks):
-            for position, (port, held, free, used) in enumerate(network.spots):
-                gains = [_IDLE_PORTS * max(0, _MOST_USED - used)] * min(free, network.wanted)
-                if self._lacking is not None and gains:
-                    last = _EARLIER_SPOT * _fewer_is_better(position) + _EVEN_PORTS * _fewer_is_better(held)
+            for position, (port, allocated, available, used_by_others) in enumerate(network.port_uses):
+                gains = [_IDLE_PORTS * max(0, _MOST_USED - used_by_others)] * min(available, network.needed)
+                if self._without_nic is not None and gains:
+                    last = _EARLIER_PORT * _fewer_is_better(position) + _EVEN_PORTS * _fewer_is_better(
+                        allocated
+                    )
                     gains = [gain + last - _EVEN_PORTS * turn for turn, gain in enumerate(gains)]
-                    gains[0] += _GPUS_WITHOUT_A_NIC * (not held and port.site[GPUDIRECT] in self._lacking)
-                if gains and not held:
+                    gains[0] += _GPUS_WITHOUT_A_NIC * (
+                        not allocated and port.site[GPUDIRECT] in self._without_nic
+                    )
+                if gains and not allocated:
                     gains[0] += _ALL_PORTS
-                yield _Member(self._route(port), held, free, port, number, tuple(gains))
+                yield _Member(self._route(port), allocated, available, port, number, tuple(gains))
 
-    def _area(
+    def _ways_in_area(
         self, depth: int, leaders: tuple[_Member, ...], followers: Sequence[_Member], *, least: int, most: int
     ) -> _Ways:
         """Return the ways to take ``least`` to ``most`` leaders, which share their areas above ``depth``."""
         key = (depth, leaders, least, most)
-        if key in self._known:
-            return self._known[key]
+        if key in self._ways_cache:
+            return self._ways_cache[key]
         self._interrupt()
         # Areas with the same members are handled together.
         routes = [one.route for one in (*leaders, *followers)]
         first, last, split = min(routes), max(routes), depth
         while first[split] and first[split] == last[split]:
             split += 1
-        ways = self._inside(split, leaders, followers, least=least, most=most)
+        ways = self._combine_children(split, leaders, followers, least=least, most=most)
         if split > depth:
-            held = sum(one.held for one in leaders)
+            allocated = sum(one.allocated for one in leaders)
             for count, found in ways.items():
-                ways[count] = self._paired(found, range(depth, split), first, held + count, followers)
-        self._known[key] = ways
+                ways[count] = self._add_pair_worth(
+                    found, range(depth, split), first, allocated + count, followers
+                )
+        self._ways_cache[key] = ways
         return ways
 
-    def _inside(
+    def _combine_children(
         self, depth: int, leaders: tuple[_Member, ...], followers: Sequence[_Member], *, least: int, most: int
     ) -> _Ways:
         """Combine the children of an area, which differ at ``depth``."""
         children: dict[str, tuple[list[_Member], list[_Member]]] = {}
         # Below a NUMA node, leaders without a follower in their area are all alike.
-        names = {one.route[depth] for one in (followers if depth > self._numa else leaders)}
+        names = {one.route[depth] for one in (followers if depth > self._numa_depth else leaders)}
         for leader in leaders:
             name = leader.route[depth]
             children.setdefault(name if name in names else "", ([], []))[0].append(leader)
-        gains: list[list[int]] = [[] for _ in self._wanted]
-        links = 0
+        gains: list[list[int]] = [[] for _ in self._needed]
+        ports_in_use = 0
         for follower in followers:
             if (name := follower.route[depth]) and name in children:
                 children[name][1].append(follower)
             else:
                 gains[follower.network] += follower.gains
-                links += bool(follower.held)
-        some, _ = children.pop("", ([], []))
-        ports = tuple([leader.port for leader in some for _ in range(min(leader.free, most))][:most])
-        own = self._largest(gains)
-        ways = {count: [_Way(_ALL_PORTS * links, own, ports[:count])] for count in range(len(ports) + 1)}
-        later = sum([leader.free for leader in leaders]) - sum([leader.free for leader in some])
-        for some, theirs in children.values():
-            free = sum([leader.free for leader in some])
-            later -= free
-            child = self._area(depth, tuple(some), theirs, least=0, most=min(most, free))
-            ways = self._joined(ways, child, least=least - later, most=most)
+                ports_in_use += bool(follower.allocated)
+        child_leaders, _ = children.pop("", ([], []))
+        ports = tuple(
+            [leader.port for leader in child_leaders for _ in range(min(leader.available, most))][:most]
+        )
+        own_gains = self._largest_gains(gains)
+        ways = {
+            count: [_Way(_ALL_PORTS * ports_in_use, own_gains, ports[:count])]
+            for count in range(len(ports) + 1)
+        }
+        later = sum([leader.available for leader in leaders]) - sum(
+            [leader.available for leader in child_leaders]
+        )
+        for child_leaders, child_followers in children.values():
+            available = sum([leader.available for leader in child_leaders])
+            later -= available
+            child = self._ways_in_area(
+                depth, tuple(child_leaders), child_followers, least=0, most=min(most, available)
+            )
+            ways = self._join_ways(ways, child, least=least - later, most=most)
         return ways
 
-    def _largest(self, gains: Iterable[Iterable[int]]) -> tuple[tuple[int, ...], ...]:
+    def _largest_gains(self, gains: Iterable[Iterable[int]]) -> tuple[tuple[int, ...], ...]:
         return tuple(
             [
-                tuple(sorted(some, reverse=True)[:wanted])
-                for some, wanted in zip(gains, self._wanted, strict=True)
+                tuple(sorted(some, reverse=True)[:needed])
+                for some, needed in zip(gains, self._needed, strict=True)
             ]
         )
 
-    def _joined(self, earlier: _Ways, later: _Ways, *, least: int, most: int) -> _Ways:
+    def _join_ways(self, earlier: _Ways, later: _Ways, *, least: int, most: int) -> _Ways:
         joined: _Ways = {}
         for before in sorted(earlier, reverse=True):
             self._interrupt()
@@ -298,7 +328,7 @@ class Matcher:
                     joined.setdefault(before + more, []).extend(
                         _Way(
                             one.worth + other.worth,
-                            self._largest(map(tuple.__add__, one.gains, other.gains)),
+                            self._largest_gains(map(tuple.__add__, one.gains, other.gains)),
                             one.taken + other.taken,
                         )
                         for one in earlier[before]
@@ -306,7 +336,7 @@ class Matcher:
                     )
         return {count: _unbeaten(ways) for count, ways in joined.items()}
 
-    def _paired(
+    def _add_pair_worth(
         self,
         ways: list[_Way],
         levels: range,
@@ -317,21 +347,21 @@ class Matcher:
         """Add the worth of the pairs in an area with this number of leaders."""
         if not leaders:
             return ways
-        pair = sum(self._worths[levels.start : levels.stop])
+        pair = sum(self._pair_worths[levels.start : levels.stop])
         worth = 0
-        if self._numa in levels:
-            worth += _LOCAL_CPUS * min(leaders, self._feeds.get(int(route[self._numa]), 0))
+        if self._numa_depth in levels:
+            worth += _LOCAL_CPUS * min(leaders, self._cpu_capacity.get(int(route[self._numa_depth]), 0))
         bonuses: list[list[int]] = []
-        for number, each in enumerate(self._each):
+        for number, per_leader in enumerate(self._per_leader):
             ports = [one for one in followers if one.network == number]
-            held = sum(one.held for one in ports)
+            allocated = sum(one.allocated for one in ports)
             # Each is (worth, how many devices can earn it, how many held ones do).
-            awards = [(pair, each * leaders, held)]
-            if self._root in levels:
-                in_use = sum(bool(one.held) for one in ports)
+            awards = [(pair, per_leader * leaders, allocated)]
+            if self._root_port_depth in levels:
+                in_use = sum(bool(one.allocated) for one in ports)
                 awards += [
-                    (_NEAR_PORTS, min(each * leaders, len(ports)), in_use),
-                    (_GPUDIRECT_REACH * leaders, 1, held),
+                    (_NEAR_PORTS, min(per_leader * leaders, len(ports)), in_use),
+                    (_GPUDIRECT_REACH * leaders, 1, allocated),
                 ]
             bonus = [0] * len(ways[0].gains[number])
             for award, room, filled in awards:
@@ -368,6 +398,6 @@ def _unbeaten(ways: list[_Way]) -> list[_Way]:
 
 def _beats(one: _Way, other: _Way) -> bool:
     lead = one.worth - other.worth
-    for mine, its in zip(one.gains, other.gains, strict=True):
-        lead += min(accumulate(map(sub, mine, its), initial=0))
+    for mine, theirs in zip(one.gains, other.gains, strict=True):
+        lead += min(accumulate(map(sub, mine, theirs), initial=0))
     return lead >= 0

@@ -14,7 +14,7 @@ from numaplace.core.placement.reasons import Placement
 
 def preference_order(
     placement: Placement,
-    offered: Ids,
+    available: Ids,
     must_include: Sequence[DeviceId],
     *,
     index: DeviceIndex,
@@ -30,11 +30,11 @@ def preference_order(
         mask: min((rank.get(node, len(rank)) for node in nodes_of(mask)), default=len(rank))
         for mask in {0, *index.mask.values()}
     }
-    rest = sorted(
-        index.ordered(offered),
-        key=lambda device: (device not in placement.equals, by_mask[index.mask.get(device, 0)]),
+    others = sorted(
+        index.ordered(available),
+        key=lambda device: (device not in placement.equally_good, by_mask[index.mask.get(device, 0)]),
     )
-    ordered = [device for device in dict.fromkeys((*placement.ids, *rest)) if device in offered]
+    ordered = [device for device in dict.fromkeys((*placement.ids, *others)) if device in available]
     if sharing.card:
         ordered = _spread(ordered, must_include, sharing)
     return [*must_include, *ordered]
@@ -55,7 +55,9 @@ def _nodes_by_preference(placement: Placement) -> Collection[int]:
     return dict.fromkeys(node for candidate in candidates for node in nodes_of(candidate.mask))
 
 
-def _spread(ordered: Sequence[DeviceId], held: Sequence[DeviceId], sharing: Sharing) -> list[DeviceId]:
+def _spread(
+    ordered: Sequence[DeviceId], must_include: Sequence[DeviceId], sharing: Sharing
+) -> list[DeviceId]:
     """Return one share of each card, the least busy cards first, then a second share of each, and so on.
 
     A plugin that takes shares from the front relies on the kubelet's random order to spread pods over the
@@ -63,7 +65,7 @@ def _spread(ordered: Sequence[DeviceId], held: Sequence[DeviceId], sharing: Shar
     """
     cards = [sharing.card.get(device, device) for device in ordered]
     free = Counter(cards)
-    turns = Counter(sharing.card.get(device, device) for device in held)
+    turns = Counter(sharing.card.get(device, device) for device in must_include)
     keys: dict[DeviceId, tuple[int, int]] = {}
     for device, card in zip(ordered, cards, strict=True):
         keys[device] = (turns[card], sharing.capacity.get(card, 1) - free[card])

@@ -40,7 +40,7 @@ def pair_up(some: Iterable[Placed], others: Iterable[Placed]) -> tuple[Pair, ...
         for one in second:
             if area := _area(one, level):
                 by_area.setdefault(area, []).append(one)
-        alone = []
+        unpaired = []
         for one in first:
             near = by_area.get(_area(one, level))
             if near:
@@ -48,25 +48,25 @@ def pair_up(some: Iterable[Placed], others: Iterable[Placed]) -> tuple[Pair, ...
                 second.remove(partner)
                 pairs.append(Pair((one[0], partner[0]), level))
             else:
-                alone.append(one)
-        first = alone
+                unpaired.append(one)
+        first = unpaired
     return tuple(pairs)
 
 
 def pairs_of(
-    held: Mapping[ResourceName, Iterable[DeviceId]], *, located: LocatedResources, closeness: Closeness
+    allocated: Mapping[ResourceName, Iterable[DeviceId]], *, located: LocatedResources, closeness: Closeness
 ) -> tuple[Pair, ...]:
     """Return the pairs among what a container holds; devices whose place is not known are in none."""
-    kinds = {name: located[name].kind for name in held if name in located}
+    kinds = {name: located[name].kind for name in allocated if name in located}
     found: list[Pair] = []
     done: set[ResourceName] = set()
     for name in _in_order(kinds, closeness):
-        partners = closeness.partners_of(name, kinds).keys() & held.keys()
+        partners = closeness.partners_of(name, kinds).keys() & allocated.keys()
         if name in done or not partners:
             continue
         same = [one for one in kinds if partners & closeness.partners_of(one, kinds).keys()]
         done.update(same, partners)
-        found += pair_up(_placed(held, same, located), _placed(held, sorted(partners), located))
+        found += pair_up(_placed(allocated, same, located), _placed(allocated, sorted(partners), located))
     return tuple(found)
 
 
@@ -85,10 +85,12 @@ def _in_order(kinds: Mapping[ResourceName, DeviceKind], closeness: Closeness) ->
 
 
 def _placed(
-    held: Mapping[ResourceName, Iterable[DeviceId]], names: Iterable[ResourceName], located: LocatedResources
+    allocated: Mapping[ResourceName, Iterable[DeviceId]],
+    names: Iterable[ResourceName],
+    located: LocatedResources,
 ) -> Iterator[Placed]:
     for name in names:
-        for one in held.get(name, ()):
+        for one in allocated.get(name, ()):
             if name in located and (site := located[name].sites.get(one)):
                 yield one, site
 

@@ -11,11 +11,11 @@ from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import NO_IDS, Amounts, Ids, IdsByResource, ResourceName
 from numaplace.core.model.pairs import Closeness
 from numaplace.core.model.pci import GPUDIRECT, NOWHERE, Site
-from numaplace.core.placement.matching import Network, Spot
+from numaplace.core.placement.matching import Network, PortUse
 from numaplace.core.placement.sparing import Sites
 from numaplace.core.state.snapshot import Snapshot
 
-Offer = Callable[[ResourceName, int], tuple[Ids, Ids]]
+PredictOffer = Callable[[ResourceName, int], tuple[Ids, Ids]]
 """Predicts for a resource and an amount the devices that the kubelet takes in any case, and its offer."""
 
 
@@ -29,8 +29,8 @@ class Leads:
 
     networks: Sequence[Network] = ()
     followers: Collection[ResourceName] = ()
-    fellows: Sequence[Spot] = ()
-    beside: int = 0
+    other_leaders: Sequence[PortUse] = ()
+    other_devices_mask: int = 0
     required: bool = False
 
 
@@ -42,10 +42,10 @@ class Follows:
     are the root ports with free leaders, whose NICs later containers will need.
     """
 
-    leaders: Sequence[Spot]
-    fellows: Ids = NO_IDS
-    lacking: frozenset[str] = frozenset()
-    promised: frozenset[str] = frozenset()
+    leaders: Sequence[PortUse]
+    allocated: Ids = NO_IDS
+    without_nic: frozenset[str] = frozenset()
+    with_free_leaders: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,57 +63,73 @@ def role_of(
     *,
     closeness: Closeness,
     located: LocatedResources,
-    held: IdsByResource,
-    wanted: Amounts,
-    offer: Offer,
+    allocated: IdsByResource,
+    pending: Amounts,
+    predict_offer: PredictOffer,
     snapshot: Snapshot | None,
-    spares: bool,
+    may_spare: bool,
 ) -> Role:
     """Return the resource's role, given the other devices that the container has and is still to get."""
     if resource not in located:
         return None
     kinds = kinds_of(located)
-    partners = {name: how for name, how in closeness.partners_of(resource, kinds).items() if name in located}
+    partners = {
+        name: required for name, required in closeness.partners_of(resource, kinds).items() if name in located
+    }
     leading = [name for name in partners if closeness.leads(name, resource, kinds)]
 
-    def peers(of: Collection[ResourceName]) -> list[ResourceName]:
-        return [name for name in held if name in located and closeness.partners_of(name, kinds).keys() & of]
+    def allocated_partners(resources: Collection[ResourceName]) -> list[ResourceName]:
+        return [
+            name
+            for name in allocated
+            if name in located and closeness.partners_of(name, kinds).keys() & resources
+        ]
 
-    if leaders := [spot for spot in _held(leading, held, located) if spot.port.site != NOWHERE]:
-        has = {spot.port.site[GPUDIRECT] for spot in _held(peers(leading), held, located)}
+    if leaders := [use for use in _allocated_ports(leading, allocated, located) if use.port.site != NOWHERE]:
+        with_nic = {
+            use.port.site[GPUDIRECT]
+            for use in _allocated_ports(allocated_partners(leading), allocated, located)
+        }
         return Follows(
             leaders,
-            held.get(resource, NO_IDS),
-            frozenset(spot.port.site[GPUDIRECT] for spot in leaders) - has - {""},
-            frozenset(site[GPUDIRECT] for site in _free(leading, located, snapshot)),
+            allocated.get(resource, NO_IDS),
+            frozenset(use.port.site[GPUDIRECT] for use in leaders) - with_nic - {""},
+            frozenset(site[GPUDIRECT] for site in _free_sites(leading, located, snapshot)),
         )
-    if followers := [name for name in partners if name not in leading and (held.get(name) or name in wanted)]:
+    if followers := [
+        name for name in partners if name not in leading and (allocated.get(name) or name in pending)
+    ]:
         networks = [
-            _network(located[name], held.get(name, NO_IDS), name, wanted, offer) for name in followers
+            _network(located[name], allocated.get(name, NO_IDS), name, pending, predict_offer)
+            for name in followers
         ]
-        others = [name for name in held if name in located and name not in followers]
+        others = [name for name in allocated if name in located and name not in followers]
         return Leads(
             _with_rails(networks, [located[name] for name in followers]),
             followers,
-            _held(peers(followers), held, located),
-            union_of(spot.port.mask for spot in _held(others, held, located)),
+            _allocated_ports(allocated_partners(followers), allocated, located),
+            union_of(use.port.mask for use in _allocated_ports(others, allocated, located)),
             required=any(partners[name] for name in followers),
         )
-    if spares and located[resource].sites and not partners.keys() & wanted.keys():
-        free = _free(partners, located, snapshot)
+    if may_spare and located[resource].sites and not partners.keys() & pending.keys():
+        free = _free_sites(partners, located, snapshot)
         return Spares(free) if free else None
     return None
 
 
-def spots_of(there: Located, held: Ids, free: Mapping[Port, Ids] | None = None) -> list[Spot]:
-    """Return the ports with devices that are ``free``, in that order, or ``held``."""
-    has, may = there.by_port(held), free or {}
-    spots = []
-    for port in {**may, **has}:
-        counts = len(has.get(port, ())), len(may.get(port, ()))
+def port_uses_of(
+    located: Located, allocated: Ids, free_by_port: Mapping[Port, Ids] | None = None
+) -> list[PortUse]:
+    """Return the ports with devices that are ``free_by_port``, in that order, or ``allocated``."""
+    allocated_by_port, available = located.by_port(allocated), free_by_port or {}
+    port_uses = []
+    for port in {**available, **allocated_by_port}:
+        counts = len(allocated_by_port.get(port, ())), len(available.get(port, ()))
         # Devices without a port's name share no link that numaplace knows of.
-        spots.append(Spot(port, *counts, max(0, len(there.ports[port]) - sum(counts)) if port.name else 0))
-    return spots
+        port_uses.append(
+            PortUse(port, *counts, max(0, len(located.ports[port]) - sum(counts)) if port.name else 0)
+        )
+    return port_uses
 
 
 def free_devices(snapshot: Snapshot | None, resource: ResourceName) -> Ids:
@@ -121,33 +137,44 @@ def free_devices(snapshot: Snapshot | None, resource: ResourceName) -> Ids:
     return NO_IDS if state is None else frozenset(state.table.healthy).difference(state.in_use)
 
 
-def _held(names: Iterable[ResourceName], held: IdsByResource, located: LocatedResources) -> list[Spot]:
-    return [spot for name in names for spot in spots_of(located[name], held.get(name, NO_IDS))]
+def _allocated_ports(
+    names: Iterable[ResourceName], allocated: IdsByResource, located: LocatedResources
+) -> list[PortUse]:
+    return [use for name in names for use in port_uses_of(located[name], allocated.get(name, NO_IDS))]
 
 
-def _network(there: Located, held: Ids, name: ResourceName, wanted: Amounts, offer: Offer) -> Network:
-    amount = wanted.get(name, 0)
-    forced, offered = offer(name, amount) if amount else (NO_IDS, NO_IDS)
+def _network(
+    located: Located, allocated: Ids, name: ResourceName, pending: Amounts, predict_offer: PredictOffer
+) -> Network:
+    amount = pending.get(name, 0)
+    must_include, available = predict_offer(name, amount) if amount else (NO_IDS, NO_IDS)
     return Network(
-        spots_of(there, held | forced, there.by_port(offered)), min(amount - len(forced), len(offered))
+        port_uses_of(located, allocated | must_include, located.by_port(available)),
+        min(amount - len(must_include), len(available)),
     )
 
 
 def _with_rails(networks: Sequence[Network], located: Sequence[Located]) -> list[Network]:
     """Join the resources of one card each into one network: they are its rails, and leave no choice."""
     found: list[Network] = []
-    rails: list[Spot] = []
-    for network, there in zip(networks, located, strict=True):
-        if len({port.site for port in there.ports}) > 1:
+    rails: list[PortUse] = []
+    for network, resource in zip(networks, located, strict=True):
+        if len({port.site for port in resource.ports}) > 1:
             found.append(network)
             continue
-        turns = sorted((held + turn, port) for port, held, free, _ in network.spots for turn in range(free))
-        taken = Counter(port for _, port in turns[: network.wanted])
-        rails += [Spot(port, held + taken[port]) for port, held, *_ in network.spots if held or taken[port]]
+        turns = sorted(
+            (allocated + turn, port) for port, allocated, free, _ in network.port_uses for turn in range(free)
+        )
+        taken = Counter(port for _, port in turns[: network.needed])
+        rails += [
+            PortUse(port, allocated + taken[port])
+            for port, allocated, *_ in network.port_uses
+            if allocated or taken[port]
+        ]
     return [*found, Network(rails)] if rails else found
 
 
-def _free(names: Iterable[ResourceName], located: LocatedResources, snapshot: Snapshot | None) -> Sites:
+def _free_sites(names: Iterable[ResourceName], located: LocatedResources, snapshot: Snapshot | None) -> Sites:
     free: Counter[Site] = Counter()
     for name in names:
         if located[name].sites:

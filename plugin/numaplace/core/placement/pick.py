@@ -22,17 +22,17 @@ from numaplace.core.placement.sparing import Sites, Sparing
 class Picked:
     """The devices, the best ones first.
 
-    The last of them were picked among ``equals``, which are equally good by NUMA and by their partners;
+    The last of them were picked among ``equally_good``, which are equally good by NUMA and by their partners;
     empty: none was left over. ``near`` says what their place on the PCI bus was chosen for, if it mattered.
     """
 
     ids: list[DeviceId]
-    equals: frozenset[DeviceId] = frozenset()
+    equally_good: frozenset[DeviceId] = frozenset()
     near: Near | None = None
 
 
 def pick_devices(
-    offered: Collection[DeviceId],
+    available: Collection[DeviceId],
     count: int,
     *,
     index: DeviceIndex,
@@ -40,44 +40,46 @@ def pick_devices(
     nodes: Sequence[int],
     taken: Collection[DeviceId] = (),
     freed_at: Mapping[DeviceId, float],
-    own: Located = NOT_LOCATED,
-    spare: Sites | None = None,
+    located: Located = NOT_LOCATED,
+    free_partners: Sites | None = None,
 ) -> Picked:
     """Pick ``count`` of the offered ids (or all of them).
 
-    ``offered`` has distinct ids and is free of ``taken``. ``nodes`` are the chosen mask's NUMA nodes in the
+    ``available`` has distinct ids and is free of ``taken``. ``nodes`` are the chosen mask's NUMA nodes in the
     order in which to fill them; devices on none of them come last. ``taken`` are devices that the container
     has already. ``freed_at`` holds seconds; an id that was never freed counts as freed longest ago. Pairs
-    with the free partners at ``spare`` are left to other containers.
+    with the free partners at ``free_partners`` are left to other containers.
     """
-    linked = _linked_gpus(own, offered, taken=taken, index=index, strategy=strategy)
-    ranks = linked.ranks(offered, 1) if linked and count == 1 else {}
+    linked = _linked_gpus(located, available, taken=taken, index=index, strategy=strategy)
+    ranks = linked.ranks(available, 1) if linked and count == 1 else {}
     groups = _Groups(index, strategy, {index.group.get(one, one) for one in taken}, freed_at, linked)
-    has_several_vfs = own.kind is DeviceKind.NIC and index.grouped and count + len(taken) > 1
+    has_several_vfs = located.kind is DeviceKind.NIC and index.grouped and count + len(taken) > 1
     chosen: list[DeviceId] = []
     near: Near | None = None
-    for pool in _pools(frozenset(offered), index, nodes):
+    for pool in _pools(frozenset(available), index, nodes):
         need = min(count - len(chosen), len(pool))
         if not need:
             continue
         if has_several_vfs and strategy is Strategy.LEAST_ALLOCATED:
-            picked = _pick_distinct_ports(pool, need, taken=taken, own=own, spare=spare or {}, groups=groups)
-        elif spare is None or need == len(pool):
+            picked = _pick_distinct_ports(
+                pool, need, taken=taken, located=located, free_partners=free_partners or {}, groups=groups
+            )
+        elif free_partners is None or need == len(pool):
             picked = Picked(groups.take(pool, need), pool if need < len(pool) else frozenset())
         else:
-            picked = _pick_sparing(own.by_port(pool), need, spare=spare, groups=groups)
-        if ranks and (worse := {one for one in picked.equals if ranks[one] > ranks[picked.ids[0]]}):
+            picked = _pick_sparing(located.by_port(pool), need, free_partners=free_partners, groups=groups)
+        if ranks and (worse := {one for one in picked.equally_good if ranks[one] > ranks[picked.ids[0]]}):
             # A vendor's plugin may choose among the equals. With several GPUs, its own links count instead.
-            return Picked(picked.ids, picked.equals - worse, Near.LINKED_GPUS)
+            return Picked(picked.ids, picked.equally_good - worse, Near.LINKED_GPUS)
         chosen += picked.ids
         near = near or picked.near
         if len(chosen) == count:
-            return Picked(chosen, picked.equals, near)
+            return Picked(chosen, picked.equally_good, near)
     return Picked(chosen, near=near)
 
 
 def rank_devices(
-    offered: Ids,
+    available: Ids,
     count: int,
     *,
     index: DeviceIndex,
@@ -85,37 +87,37 @@ def rank_devices(
     nodes: Sequence[int],
     taken: Collection[DeviceId],
     freed_at: Mapping[DeviceId, float],
-    own: Located,
+    located: Located,
 ) -> Iterator[DeviceId]:
     """Yield the devices of ``nodes`` by NUMA node, links and age; all devices if there are no ``nodes``."""
-    linked = _linked_gpus(own, offered, taken=taken, index=index, strategy=strategy)
-    for pool in islice(_pools(offered, index, nodes), len(nodes) or None):
+    linked = _linked_gpus(located, available, taken=taken, index=index, strategy=strategy)
+    for pool in islice(_pools(available, index, nodes), len(nodes) or None):
         by_age = _by_age(pool, index, freed_at)
         yield from sorted(by_age, key=linked.ranks(pool, count).__getitem__) if linked else by_age
 
 
 def _linked_gpus(
-    own: Located,
-    offered: Iterable[DeviceId],
+    located: Located,
+    available: Iterable[DeviceId],
     *,
     taken: Iterable[DeviceId],
     index: DeviceIndex,
     strategy: Strategy,
 ) -> LinkedGpus | None:
     """Return the links that the strategy keeps whole, if any. Time slices are not packed onto a card."""
-    packs_gpus = strategy is Strategy.MOST_ALLOCATED and own.kind is DeviceKind.GPU
-    if not packs_gpus or not has_links(own) or own.sharing.unit in (Unit.TIME_SLICE, Unit.BOOKED):
+    packs_gpus = strategy is Strategy.MOST_ALLOCATED and located.kind is DeviceKind.GPU
+    if not packs_gpus or not has_links(located) or located.sharing.unit in (Unit.TIME_SLICE, Unit.BOOKED):
         return None
-    return LinkedGpus(own, frozenset(offered), holds=frozenset(taken), grouped=index.grouped)
+    return LinkedGpus(located, frozenset(available), allocated=frozenset(taken), grouped=index.grouped)
 
 
-def _pools(offered: Ids, index: DeviceIndex, nodes: Sequence[int]) -> Iterator[Ids]:
+def _pools(available: Ids, index: DeviceIndex, nodes: Sequence[int]) -> Iterator[Ids]:
     """Yield the ids of each of ``nodes``, and then the others. An id belongs to the first of its nodes."""
     for node in nodes:
-        here = offered & index.on_node.get(node, NO_IDS)
-        yield here
-        offered -= here
-    yield offered
+        on_node = available & index.on_node.get(node, NO_IDS)
+        yield on_node
+        available -= on_node
+    yield available
 
 
 def ports_in_order(
@@ -143,13 +145,13 @@ def pick_at(
 ) -> Picked:
     """Pick one device for each of ``ports``, which may repeat; those freed longest ago first."""
     waiting: dict[Port, list[DeviceId]] = {}
-    chosen, equals = [], NO_IDS
+    chosen, equally_good = [], NO_IDS
     for port in ports:
         if port not in waiting:
             waiting[port] = _by_age(pools[port], index, freed_at)[::-1]
         chosen.append(waiting[port].pop())
-        equals = pools[port] if waiting[port] else NO_IDS
-    return Picked(chosen, equals)
+        equally_good = pools[port] if waiting[port] else NO_IDS
+    return Picked(chosen, equally_good)
 
 
 def _by_age(
@@ -222,7 +224,13 @@ class _Groups:
 
 
 def _pick_distinct_ports(
-    pool: Ids, count: int, *, taken: Iterable[DeviceId], own: Located, spare: Sites, groups: _Groups
+    pool: Ids,
+    count: int,
+    *,
+    taken: Iterable[DeviceId],
+    located: Located,
+    free_partners: Sites,
+    groups: _Groups,
 ) -> Picked:
     """Pick one VF of each port, then a second one of each, and so on.
 
@@ -231,27 +239,27 @@ def _pick_distinct_ports(
     one round, before the number of free VFs does.
     """
     ports = groups.split(pool)
-    held = Counter(groups.index.group.get(one, one) for one in taken)
-    sparing = Sparing(Counter(own.sites.get(one, NOWHERE) for one in pool), spare)
+    taken_by_port = Counter(groups.index.group.get(one, one) for one in taken)
+    sparing = Sparing(Counter(located.sites.get(one, NOWHERE) for one in pool), free_partners)
     ranks: dict[DeviceId, tuple[int, int, int]] = {}
     for name, ids in ports.items():
         for earlier, device in enumerate(ids[:count]):
-            cost = sparing.cost_after(own.sites.get(device, NOWHERE), earlier)
-            ranks[device] = (held[name] + earlier, cost, earlier - len(ids))
+            cost = sparing.cost_after(located.sites.get(device, NOWHERE), earlier)
+            ranks[device] = (taken_by_port[name] + earlier, cost, earlier - len(ids))
     chosen = sorted(ranks, key=ranks.__getitem__)[:count]
     last_port = frozenset(ports[groups.index.group.get(chosen[-1], chosen[-1])])
     return Picked(chosen, NO_IDS if last_port.issubset(chosen) else last_port)
 
 
-def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, spare: Sites, groups: _Groups) -> Picked:
+def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, free_partners: Sites, groups: _Groups) -> Picked:
     """Pick ``count`` devices that cost the fewest pairs; among equally good ones as without partners."""
     sites: dict[Site, Ids] = {}
     for port, ids in pools.items():
         sites[port.site] = sites.get(port.site, NO_IDS) | ids
-    sparing = Sparing({site: len(ids) for site, ids in sites.items()}, spare)
+    sparing = Sparing({site: len(ids) for site, ids in sites.items()}, free_partners)
     rank = cache(lambda site: groups.rank(sites[site], count))
     chosen: list[DeviceId] = []
-    equals, near = NO_IDS, None
+    equally_good, near = NO_IDS, None
     while need := count - len(chosen):
         cheapest = sparing.cheapest(sites)
         if len(cheapest) < len(sites):
@@ -261,7 +269,7 @@ def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, spare: Sites, groups
             cheapest, need = {first: inf}, int(min(need, cheapest[first]))
         part = NO_IDS.union(*(sites[site] for site in cheapest))
         taken = groups.take(part, min(need, len(part)))
-        equals = part if need < len(part) else NO_IDS
+        equally_good = part if need < len(part) else NO_IDS
         for site in cheapest:
             sparing.take(site, len(sites[site].intersection(taken)))
             sites[site] = sites[site].difference(taken)
@@ -269,7 +277,7 @@ def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, spare: Sites, groups
                 del sites[site]
         groups.used.update(groups.index.group.get(one, one) for one in taken)
         chosen += taken
-    return Picked(chosen, equals, near)
+    return Picked(chosen, equally_good, near)
 
 
 def _fit(free: int, strategy: Strategy) -> int:

@@ -19,9 +19,9 @@ from numaplace.core.placement.best_linked import SetsByMask, better_linked_sets
 from numaplace.core.placement.call import DeviceRequest
 from numaplace.core.placement.candidates import count_in, fitting_masks
 from numaplace.core.placement.index import DeviceIndex
-from numaplace.core.placement.leading import Leading, LocalCpus
+from numaplace.core.placement.leading import LeaderSearch, LocalCpus
 from numaplace.core.placement.matching import Network, best_followers
-from numaplace.core.placement.partners import Follows, Leads, Role, Spares, spots_of
+from numaplace.core.placement.partners import Follows, Leads, Role, Spares, port_uses_of
 from numaplace.core.placement.pick import Picked, pick_at, pick_devices, ports_in_order, rank_devices
 from numaplace.core.placement.preference import Criterion
 from numaplace.core.placement.reasons import (
@@ -32,7 +32,7 @@ from numaplace.core.placement.reasons import (
     Placement,
     PlacementOutcome,
 )
-from numaplace.core.placement.together import Measure, Merits, highest, keep_together
+from numaplace.core.placement.together import ExtraCriteria, Measure, highest, keep_together
 from numaplace.core.state.requester import Requester
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.compare import Rule
@@ -53,7 +53,7 @@ class PlacementContext:
     topology: NumaTopology
     snapshot: Snapshot | None
     options: PolicyOptions
-    own: Located = NOT_LOCATED
+    located: Located = NOT_LOCATED
     """The PCI positions and links of the resource's devices."""
     role: Role = None
     freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
@@ -68,29 +68,31 @@ def place(request: DeviceRequest, context: PlacementContext) -> Placement:
 
     Without a snapshot every candidate is unscored and the structural rule decides.
     """
-    index, musts = context.index, list(dict.fromkeys(request.must_include))
-    offered = request.offered.difference(musts) if musts else request.offered
-    if request.size >= len(offered) + len(musts):
-        ids = (*musts, *index.ordered(offered))
-        choice = MaskChoice(reasons=MaskReasons(request.requester.held_mask))
+    index, must_include = context.index, list(dict.fromkeys(request.must_include))
+    available = request.available.difference(must_include) if must_include else request.available
+    if request.size >= len(available) + len(must_include):
+        ids = (*must_include, *index.ordered(available))
+        choice = MaskChoice(reasons=MaskReasons(request.requester.allocated_mask))
         return Placement(ids, PlacementOutcome.ALL, context.options.strategy, choice)
-    musts = musts[: max(request.size, 0)]
+    must_include = must_include[: max(request.size, 0)]
 
-    placer = partial(_Placer, request, context, offered=offered, musts=musts)
+    placer = partial(_Placer, request, context, available=available, must_include=must_include)
     placement = placer(sets={}).best()
-    own, groups = context.own, context.own.direct_links
+    located, groups = context.located, context.located.direct_links
     # Bridges without tiers are only NUMA nodes that have passed for bridges.
-    if context.links_first and groups and (own.hives or own.links.tiers):
-        if request.within:
-            aligned = (one for one in offered if index.mask.get(one, 0) & request.within)
-            offered = offered.intersection((*aligned, *placement.ids))
-        if sets := better_linked_sets(placement.ids, groups, offered=offered, musts=musts, index=index):
+    if context.links_first and groups and (located.hives or located.links.tiers):
+        if request.strict_mask:
+            aligned = (one for one in available if index.mask.get(one, 0) & request.strict_mask)
+            available = available.intersection((*aligned, *placement.ids))
+        if sets := better_linked_sets(
+            placement.ids, groups, available=available, must_include=must_include, index=index
+        ):
             return placer(sets=sets).best()
     return placement
 
 
 class _Placer:
-    """One request with a choice. ``offered`` is free of ``musts``.
+    """One request with a choice. ``available`` is free of ``must_include``.
 
     If there are ``sets`` (``best_linked``), the request gets one of them.
     """
@@ -100,19 +102,19 @@ class _Placer:
         request: DeviceRequest,
         context: PlacementContext,
         *,
-        offered: Ids,
-        musts: Sequence[DeviceId],
+        available: Ids,
+        must_include: Sequence[DeviceId],
         sets: SetsByMask,
     ) -> None:
         self._request, self._context = request, context
-        self._offered, self._musts = offered, musts
-        self._index, self._topology, self._own = context.index, context.topology, context.own
+        self._available, self._must_include = available, must_include
+        self._index, self._topology, self._located = context.index, context.topology, context.located
         self._scorer = _Scorer(context.snapshot, context.options, request.requester.requested)
         self._packs = context.options.strategy is Strategy.MOST_ALLOCATED
-        cpu_count = request.requester.rest.get(CPU, 0) if request.free_cpus else 0
+        cpu_count = request.requester.pending.get(CPU, 0) if request.free_cpus else 0
         self._cpus = LocalCpus(cpu_count, request.free_cpus) if cpu_count else None
         self._fitting = request.fitting or fitting_masks(
-            request.offered, request.must_include, request.size, index=self._index, topology=self._topology
+            request.available, request.must_include, request.size, index=self._index, topology=self._topology
         )
         self._sets = sets
         if sets:
@@ -120,22 +122,22 @@ class _Placer:
 
     def best(self) -> Placement:
         request = self._request
-        role, is_open = self._context.role, request.size > len(self._musts)
-        if is_open and isinstance(role, Follows):
-            return self.following(role)
-        if is_open and (isinstance(role, Leads) or self._cpus or self._sets):
-            return self.leading(role if isinstance(role, Leads) else Leads())
+        role, has_choice = self._context.role, request.size > len(self._must_include)
+        if has_choice and isinstance(role, Follows):
+            return self.place_followers(role)
+        if has_choice and (isinstance(role, Leads) or self._cpus or self._sets):
+            return self.place_leaders(role if isinstance(role, Leads) else Leads())
         choice = self.choose_mask(request.requester)
         return self.placement(choice, self.pick(choice))
 
-    def leading(self, role: Leads) -> Placement:
+    def place_leaders(self, role: Leads) -> Placement:
         """Choose the NUMA nodes, rank their devices, and let the matcher take the best."""
         request = self._request
-        pools = self._own.by_port(self._offered)
-        search = Leading(
-            self._own,
+        pools = self._located.by_port(self._available)
+        search = LeaderSearch(
+            self._located,
             pools,
-            frozenset(self._musts),
+            frozenset(self._must_include),
             request.size,
             role=role,
             cpus=self._cpus,
@@ -143,80 +145,88 @@ class _Placer:
             interrupt=self._context.interrupt,
             sets=self._sets,
         )
-        is_waiting = any(name in request.requester.rest for name in role.followers)
-        aim = Near.FREE_PARTNERS if is_waiting else Near.PARTNERS if role.networks else Near.CPUS
-        merits: dict[Criterion, tuple[Near, Measure]] = {}
+        has_pending_followers = any(name in request.requester.pending for name in role.followers)
+        purpose = (
+            Near.FREE_PARTNERS if has_pending_followers else Near.PARTNERS if role.networks else Near.CPUS
+        )
+        extra_criteria: dict[Criterion, tuple[Near, Measure]] = {}
         requester = request.requester
         if role.required:
             # The match judges the followers, wherever they are. Its worth has all criteria up to SAME_SWITCH.
-            merits[Criterion.GPUDIRECT_REACH] = (
-                aim,
-                lambda mask: (is_subset(mask, request.within), search.worth(mask)),
+            extra_criteria[Criterion.GPUDIRECT_REACH] = (
+                purpose,
+                lambda mask: (is_subset(mask, request.strict_mask), search.worth(mask)),
             )
-            rest = {name: amount for name, amount in requester.rest.items() if name not in role.followers}
-            requester = replace(requester, held_mask=role.beside, rest=rest)
+            pending = {
+                name: amount for name, amount in requester.pending.items() if name not in role.followers
+            }
+            requester = replace(requester, allocated_mask=role.other_devices_mask, pending=pending)
         if self._cpus:
-            merits[Criterion.LOCAL_CPUS] = Near.CPUS, search.local_cpus
-        choice = self.choose_mask(requester, merits)
+            extra_criteria[Criterion.LOCAL_CPUS] = Near.CPUS, search.local_cpus
+        choice = self.choose_mask(requester, extra_criteria)
         favored = self.pick(choice)
         ranked = [*favored.ids, *self._runners_up(choice, favored.ids)]
         if self._sets:
             best = max(search.best_sets(choice.mask or 0), key=lambda gpus: [one in gpus for one in ranked])
-            picked = Picked(self._index.ordered(best.difference(self._musts)))
+            picked = Picked(self._index.ordered(best.difference(self._must_include)))
             return self.placement(choice, picked)
         ids = search.best_of(ranked)
-        if ids == favored.ids and _alike(self._own.by_port(favored.equals), role.networks):
+        if ids == favored.ids and _are_equally_near(
+            self._located.by_port(favored.equally_good), role.networks
+        ):
             return self.placement(choice, favored)
         # The partners mattered, so only the devices of the same port are equally good.
-        same_port = next(there for there in pools.values() if ids[-1] in there)
-        return self.placement(choice, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, aim))
+        same_port = next(same_ids for same_ids in pools.values() if ids[-1] in same_ids)
+        return self.placement(choice, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, purpose))
 
     def _runners_up(self, choice: MaskChoice, favored: Sequence[DeviceId]) -> list[DeviceId]:
         """Rank the mask's other devices, for the case that the match rules out favored ones."""
         ranked = rank_devices(
-            self._offered,
+            self._available,
             len(favored),
             index=self._index,
             strategy=self._scorer.options.strategy,
             nodes=self._filling_order(choice.mask or 0),
-            taken=self._musts,
+            taken=self._must_include,
             freed_at=self._context.freed_at,
-            own=self._own,
+            located=self._located,
         )
-        others = self._offered.difference(favored)
+        others = self._available.difference(favored)
         return [device for device in ranked if device in others]
 
-    def following(self, role: Follows) -> Placement:
+    def place_followers(self, role: Follows) -> Placement:
         request, index = self._request, self._index
         choice = self.choose_mask(request.requester)
-        pools = self._pools(self._filling_order(choice.mask or 0))
-        aligned = {port: ids for port, ids in pools.items() if port.mask & request.within}
-        if sum(map(len, aligned.values())) + len(self._musts) >= request.size:
+        pools = self._available_by_port(self._filling_order(choice.mask or 0))
+        aligned = {port: ids for port, ids in pools.items() if port.mask & request.strict_mask}
+        if sum(map(len, aligned.values())) + len(self._must_include) >= request.size:
             pools = aligned
-        spots = spots_of(self._own, role.fellows.union(self._musts), pools)
-        spots.sort(key=lambda spot: spot.port.site[GPUDIRECT] in role.promised)
-        network = Network(spots, request.size - len(self._musts))
-        best = best_followers(self._topology, role.leaders, network, lacking=role.lacking)
+        port_uses = port_uses_of(self._located, role.allocated.union(self._must_include), pools)
+        port_uses.sort(key=lambda use: use.port.site[GPUDIRECT] in role.with_free_leaders)
+        network = Network(port_uses, request.size - len(self._must_include))
+        best = best_followers(self._topology, role.leaders, network, without_nic=role.without_nic)
         picked = pick_at(best, pools, index=index, freed_at=self._context.freed_at)
-        mask = index.mask_of((*self._musts, *picked.ids))
+        mask = index.mask_of((*self._must_include, *picked.ids))
         if choice.mask and not all(port.mask & choice.mask for port in best):
             candidates = (Candidate(mask, preferred=True, score=0),)
             reasons = MaskReasons(choice.reasons.allocated_mask, near=Near.PARTNERS)
-            choice = MaskChoice(mask, mask, Rule.PREFERRED, candidates, choice.offered, reasons)
+            choice = MaskChoice(mask, mask, Rule.PREFERRED, candidates, choice.available_mask, reasons)
         elif len({port.site for port in pools if port.mask & (choice.mask or 0)}) > 1:
             picked = replace(picked, near=Near.PARTNERS)
         return self.placement(choice, picked)
 
-    def choose_mask(self, requester: Requester, merits: Merits | None = None) -> MaskChoice:
+    def choose_mask(self, requester: Requester, extra_criteria: ExtraCriteria | None = None) -> MaskChoice:
         """Compare the narrowest masks, and return the reasons for which some of them lost."""
         masks, scorer = self._fitting.masks, self._scorer
         if not masks:
-            return MaskChoice(reasons=MaskReasons(requester.held_mask))
-        merits = dict(merits or {})
-        if self._packs and self._own.links.cross_numa_nodes:
+            return MaskChoice(reasons=MaskReasons(requester.allocated_mask))
+        extra_criteria = dict(extra_criteria or {})
+        if self._packs and self._located.links.cross_numa_nodes:
             # The plugin gives a later pod a bridge rather than a NUMA node, so packing those gains nothing.
-            merits[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
-        preferred, reasons = keep_together(masks, requester, snapshot=self._context.snapshot, merits=merits)
+            extra_criteria[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
+        preferred, reasons = keep_together(
+            masks, requester, snapshot=self._context.snapshot, extra_criteria=extra_criteria
+        )
         candidates = []
         for mask in masks:
             scores = scorer.scores(mask)
@@ -231,7 +241,7 @@ class _Placer:
         assert selection is not None  # noqa: S101 - there is at least one candidate and none is empty
         chosen, structural = selection.chosen.mask, selection.structural.mask
         choice = MaskChoice(
-            chosen, structural, selection.rule, tuple(candidates), self._fitting.offered, reasons
+            chosen, structural, selection.rule, tuple(candidates), self._fitting.available_mask, reasons
         )
         if self._packs and selection.rule in (Rule.SCORE, Rule.LOWEST_ID) and selection.chosen.score:
             choice = self._best_fit(choice)
@@ -244,7 +254,7 @@ class _Placer:
         smaller, because only the other can hold a pod with four. That breaks ties for any resource. For
         unequal numbers of GPUs it also beats the score, by which a lone GPU would be taken last.
         """
-        counts, has_links = self._fitting.counts, bool(self._own.links.tiers)
+        counts, has_links = self._fitting.counts, bool(self._located.links.tiers)
         beats_score = self._has_unequal_gpus()
         may_differ = has_links or len(set(counts.values())) > 1
         if not (may_differ and (beats_score or choice.rule is Rule.LOWEST_ID)):
@@ -265,8 +275,8 @@ class _Placer:
 
     def _has_unequal_gpus(self) -> bool:
         """Return whether NUMA nodes differ in their whole GPUs, and no weights say what else to pack."""
-        own = self._own
-        are_whole_gpus = own.kind is DeviceKind.GPU and not own.sharing.shared
+        located = self._located
+        are_whole_gpus = located.kind is DeviceKind.GPU and not located.sharing.shared
         is_unequal = are_whole_gpus and len(set(map(len, self._index.on_node.values()))) > 1
         return is_unequal and self._scorer.options.weights == Weights()
 
@@ -275,44 +285,44 @@ class _Placer:
 
         With ``prefer_closest``, it does not span sockets only to leave a link to a later pod.
         """
-        links, offered = self._own.links, self._offered
-        pool = offered & NO_IDS.union(*(self._index.on_node[node] for node in nodes_of(mask)))
-        chosen = links.best_fit(pool, self._request.size - len(self._musts), free=offered)
-        gets, leaves = links.pairs(chosen.union(self._musts)), links.pairs(offered - chosen)
+        links, available = self._located.links, self._available
+        pool = available & NO_IDS.union(*(self._index.on_node[node] for node in nodes_of(mask)))
+        chosen = links.best_fit(pool, self._request.size - len(self._must_include), free=available)
+        gets, leaves = links.pairs(chosen.union(self._must_include)), links.pairs(available - chosen)
         distance = average_distance(self._topology, mask) if self._scorer.options.prefer_closest else 0
         return (*gets, -distance, *leaves)
 
     def pick(self, choice: MaskChoice) -> Picked:
         role = self._context.role
         return pick_devices(
-            self._offered,
-            self._request.size - len(self._musts),
+            self._available,
+            self._request.size - len(self._must_include),
             index=self._index,
             strategy=self._scorer.options.strategy,
             nodes=self._filling_order(choice.mask or 0),
-            taken=self._musts,
+            taken=self._must_include,
             freed_at=self._context.freed_at,
-            own=self._own,
-            spare=role.free if isinstance(role, Spares) else None,
+            located=self._located,
+            free_partners=role.free if isinstance(role, Spares) else None,
         )
 
     def placement(self, choice: MaskChoice, picked: Picked) -> Placement:
         outcome = PlacementOutcome.NO_TOPOLOGY if choice.mask is None else PlacementOutcome.PLACED
-        ids, strategy = (*self._musts, *picked.ids), self._scorer.options.strategy
-        return Placement(ids, outcome, strategy, choice, equals=picked.equals, near=picked.near)
+        ids, strategy = (*self._must_include, *picked.ids), self._scorer.options.strategy
+        return Placement(ids, outcome, strategy, choice, equally_good=picked.equally_good, near=picked.near)
 
     def _filling_order(self, mask: int) -> Sequence[int]:
         nodes = nodes_of(mask)
         return sorted(nodes, key=self._scorer.filling_order) if len(nodes) > 1 else nodes
 
-    def _pools(self, nodes: Sequence[int]) -> Mapping[Port, Ids]:
-        pools = self._own.by_port(self._offered)
+    def _available_by_port(self, nodes: Sequence[int]) -> Mapping[Port, Ids]:
+        pools = self._located.by_port(self._available)
         return ports_in_order(pools, nodes=nodes, freed_at=self._context.freed_at)
 
 
-def _alike(ports: Collection[Port], networks: Sequence[Network]) -> bool:
+def _are_equally_near(ports: Collection[Port], networks: Sequence[Network]) -> bool:
     """Return whether no partner is nearer to one of these ports of a NUMA node than to another."""
-    bridges = {spot.port.site[Level.PHB] for network in networks for spot in network.spots} - {""}
+    bridges = {use.port.site[Level.PHB] for network in networks for use in network.port_uses} - {""}
     sites = {port.site for port in ports}
     return len(sites) < 2 or bridges.isdisjoint(site[Level.PHB] for site in sites)
 

@@ -79,14 +79,14 @@ class MaskReasons:
 class MaskChoice:
     """``mask`` was chosen; ``structural`` is what it would have been without scores; None = no mask.
 
-    ``offered`` is the mask of all NUMA nodes that offered devices are on.
+    ``available_mask`` is the mask of all NUMA nodes that offered devices are on.
     """
 
     mask: int | None = None
     structural: int | None = None
     rule: Rule | None = None
     candidates: tuple[Candidate, ...] = ()
-    offered: int = 0
+    available_mask: int = 0
     reasons: MaskReasons = field(default_factory=MaskReasons)
 
     @property
@@ -111,7 +111,7 @@ class Placement:
     outcome: PlacementOutcome
     strategy: Strategy
     choice: MaskChoice = MaskChoice()
-    equals: frozenset[DeviceId] = frozenset()
+    equally_good: frozenset[DeviceId] = frozenset()
     by_vendor: bool = False
     near: Near | None = None
     vendor: VendorChoice | None = None

@@ -16,49 +16,53 @@ from numaplace.core.model.names import ResourceName
 from numaplace.core.model.pod import Container, ContainerKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts
 from numaplace.core.placement.team import with_team
-from numaplace.core.placement.upcoming import beside
+from numaplace.core.placement.upcoming import with_allocated
 
 
-def with_heirs(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
+def with_reusing_containers(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
     """Return an init container's request as if it also requested its heirs' other devices."""
-    heirs = list(_heirs(request))
-    if not heirs:
+    reusing = list(_reusing_containers(request))
+    if not reusing:
         return request
-    wanted: Counter[ResourceName] = Counter()
-    for heir in heirs:
-        wanted.update({name: n for name, n in heir.limits.items() if name in node.located})
-    del wanted[request.resource]
-    as_heir = replace(request, requester=replace(request.requester, container=heirs[0].name, rest=wanted))
-    team = with_team(as_heir, node).requester
-    larger = Counter(request.requester.rest) | Counter(team.rest)
-    if (most := max(heir.limits[request.resource] for heir in heirs)) > request.size:
+    needed: Counter[ResourceName] = Counter()
+    for container in reusing:
+        needed.update({name: n for name, n in container.limits.items() if name in node.located})
+    del needed[request.resource]
+    as_reusing = replace(
+        request, requester=replace(request.requester, container=reusing[0].name, pending=needed)
+    )
+    team = with_team(as_reusing, node).requester
+    larger = Counter(request.requester.pending) | Counter(team.pending)
+    if (most := max(container.limits[request.resource] for container in reusing)) > request.size:
         # That heir adds devices to these, so their NUMA nodes need room for all of them.
         larger[request.resource] = most
-    return replace(request, requester=replace(request.requester, held=team.held, rest=dict(larger)))
+    return replace(
+        request, requester=replace(request.requester, allocated=team.allocated, pending=dict(larger))
+    )
 
 
 def with_reused(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
     """Return the request as if its container already held the other devices that it will reuse."""
     for name, ids in request.requester.reusable.items():
-        wanted = request.requester.rest.get(name)
-        if wanted and wanted == len(ids):
-            request = beside(request, name, tuple(ids), node)
-        elif wanted:
+        needed = request.requester.pending.get(name)
+        if needed and needed == len(ids):
+            request = with_allocated(request, name, tuple(ids), node)
+        elif needed:
             # Only their NUMA nodes count here. ``predicted_offer`` has the devices.
             mask = union_of(node.masks(name).get(device, 0) for device in ids)
-            mask |= request.requester.held_mask
-            request = replace(request, requester=replace(request.requester, held_mask=mask))
+            mask |= request.requester.allocated_mask
+            request = replace(request, requester=replace(request.requester, allocated_mask=mask))
     return request
 
 
-def _heirs(request: DeviceRequest) -> Iterator[Container]:
+def _reusing_containers(request: DeviceRequest) -> Iterator[Container]:
     """Yield the lasting containers that take over the call's devices; none unless an init container calls."""
-    pod, left = request.requester.pod, 0
+    pod, remaining = request.requester.pod, 0
     for container in pod.in_order if pod else ():
         amount = container.limits.get(request.resource, 0)
         if container.kind is ContainerKind.INIT:
             if container.name == request.requester.container:
-                left = request.size
-        elif amount and left > 0:
+                remaining = request.size
+        elif amount and remaining > 0:
             yield container
-            left -= amount
+            remaining -= amount

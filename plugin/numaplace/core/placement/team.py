@@ -22,13 +22,13 @@ def with_team(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
     if requester.pod is None or requester.container is None:
         return request
     closeness = node.resources[request.resource].settings.closeness
-    held, rest = dict(requester.held), dict(requester.rest)
+    allocated, pending = dict(requester.allocated), dict(requester.pending)
     for container, name in _team_of(requester.pod, requester.container, closeness, kinds_of(node.located)):
-        if ids := requester.pod_held.get(container.name, {}).get(name):
-            held[name] = held.get(name, NO_IDS) | ids
+        if ids := requester.pod_allocated.get(container.name, {}).get(name):
+            allocated[name] = allocated.get(name, NO_IDS) | ids
         elif name != request.resource:
-            rest[name] = rest.get(name, 0) + container.limits[name]
-    return replace(request, requester=replace(requester, held=held, rest=rest))
+            pending[name] = pending.get(name, 0) + container.limits[name]
+    return replace(request, requester=replace(requester, allocated=allocated, pending=pending))
 
 
 def _team_of(

@@ -53,7 +53,7 @@ def scores_text(scores: Mapping[int, int]) -> str:
 
 def why(placement: Placement) -> str:
     """Return one sentence on why these devices, naming the losers and the scores that mattered."""
-    sentence = _why(placement)
+    sentence = _why_mask(placement)
     if placement.near is not None and placement.near is not placement.choice.reasons.near:
         sentence += NEAR[placement.near]
     if placement.moved_to is not None:
@@ -75,7 +75,7 @@ def pairs_text(pairs: Sequence[Pair], *, most: int = MAX_PAIRS) -> str:
     return ", ".join(shown)
 
 
-def _why(placement: Placement) -> str:
+def _why_mask(placement: Placement) -> str:
     choice, reasons = placement.choice, placement.choice.reasons
     if placement.outcome is PlacementOutcome.ALL:
         return "all offered devices were requested"
@@ -85,47 +85,47 @@ def _why(placement: Placement) -> str:
     others = [candidate for candidate in choice.candidates if candidate.mask != choice.mask]
     if choice.rule is Rule.PREFERRED and reasons.near and not (reasons.lacking or reasons.cpu_mask):
         sentence = BEST_MASK[reasons.near].format(chosen)
-    elif not others and choice.offered == choice.mask and width(choice.mask) == 1:
+    elif not others and choice.available_mask == choice.mask and width(choice.mask) == 1:
         # Nothing else is free, or the Topology Manager has chosen: the kubelet does not say which.
         sentence = f"the kubelet offered devices of {chosen} only"
     elif not others:
         together = " together" if width(choice.mask) > 1 else ""
         sentence = f"only {chosen}{together} can hold the request"
     elif choice.rule is Rule.SCORE:
-        sentence = f"{placement.strategy}: {_scores(choice)}"
+        sentence = f"{placement.strategy}: {_compared_scores(choice)}"
     elif choice.rule is Rule.PREFERRED and reasons.lacking:
-        wanted = " and ".join(amount_text(name, amount) for name, amount in reasons.lacking.items())
+        lacking = " and ".join(amount_text(name, amount) for name, amount in reasons.lacking.items())
         whose = "such containers also held" if reasons.is_guess else "the container also requests"
-        sentence = f"{chosen} alone has {wanted} free too, which {whose}"
+        sentence = f"{chosen} alone has {lacking} free too, which {whose}"
     elif choice.rule is Rule.PREFERRED and reasons.cpu_mask:
         sentence = f"beside the CPUs that the container will get: {chosen}"
     elif choice.rule is Rule.PREFERRED and reasons.allocated_mask:
         sentence = f"beside the container's other devices: {chosen}"
     else:
-        sentence = _structural(choice)
+        sentence = _why_without_scores(choice)
     if choice.score_decided:
         sentence += f"; without scores it would be {numa_text(choice.structural)}"
     return sentence
 
 
-def _scores(choice: MaskChoice) -> str:
-    mine = next(c for c in choice.candidates if c.mask == choice.mask)
+def _compared_scores(choice: MaskChoice) -> str:
+    winner = next(c for c in choice.candidates if c.mask == choice.mask)
     others = sorted(
-        (c for c in choice.candidates if c.mask != choice.mask and c.preferred == mine.preferred),
-        key=lambda c: (abs(c.score - mine.score), c.mask),
+        (c for c in choice.candidates if c.mask != choice.mask and c.preferred == winner.preferred),
+        key=lambda c: (abs(c.score - winner.score), c.mask),
     )
     more = f" and {len(others) - 3} more" if len(others) > 3 else ""
-    return scores_text({one.mask: one.score for one in (mine, *others[:3])}) + more
+    return scores_text({one.mask: one.score for one in (winner, *others[:3])}) + more
 
 
-def _structural(choice: MaskChoice) -> str:
+def _why_without_scores(choice: MaskChoice) -> str:
     chosen = numa_text(choice.mask)
-    mine = next(c for c in choice.candidates if c.mask == choice.mask)
-    rivals = [c for c in choice.candidates if c.preferred == mine.preferred]
+    winner = next(c for c in choice.candidates if c.mask == choice.mask)
+    rivals = [c for c in choice.candidates if c.preferred == winner.preferred]
     if choice.rule is Rule.CLOSEST:
         return f"least distance between its nodes: {chosen}"
     if choice.rule is Rule.BEST_FIT:
         return f"best fit: {chosen} leaves the most room for larger requests"
-    if mine.score and len(rivals) > 1 and all(c.score == mine.score for c in rivals):
-        return f"lowest id: {chosen}, all candidates score {mine.score}"
+    if winner.score and len(rivals) > 1 and all(c.score == winner.score for c in rivals):
+        return f"lowest id: {chosen}, all candidates score {winner.score}"
     return f"lowest id: {chosen}"

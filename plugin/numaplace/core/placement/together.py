@@ -14,7 +14,7 @@ from numaplace.core.state.snapshot import Snapshot
 Measure = Callable[[int], tuple[float, ...]]
 """Returns how well a mask meets a criterion; more is better."""
 
-Merits = Mapping[Criterion, tuple[Near, Measure]]
+ExtraCriteria = Mapping[Criterion, tuple[Near, Measure]]
 """The caller's criteria, each with the reason to report if it decides."""
 
 
@@ -23,7 +23,7 @@ def keep_together(
     requester: Requester,
     *,
     snapshot: Snapshot | None,
-    merits: Merits,
+    extra_criteria: ExtraCriteria,
 ) -> tuple[Sequence[int], MaskReasons]:
     """Keep the best masks by each ``Criterion`` in turn. Resources without state do not count.
 
@@ -32,27 +32,29 @@ def keep_together(
     the kubelet takes it from several NUMA nodes together, and one of them is outside the mask.
     docs/internals/results.md has the effect.
     """
-    held, cpus = requester.held_mask, requester.cpu_mask
+    allocated_mask, cpu_mask = requester.allocated_mask, requester.cpu_mask
     tallies, states = (snapshot.tallies, snapshot.device_states) if snapshot else ({}, {})
     groups = snapshot.memory_groups if snapshot else ()
-    known = {name: amount for name, amount in requester.rest.items() if name in tallies}
+    known = {name: amount for name, amount in requester.pending.items() if name in tallies}
     devices = {name: amount for name, amount in known.items() if name in states}
     compute = {name: amount for name, amount in known.items() if name not in devices}
     memory = {name: amount for name, amount in compute.items() if is_memory(name)}
 
-    def has_room(mask: int, wanted: Amounts) -> bool:
-        return all(tallies[name].usage(mask).free >= wanted[name] for name in wanted)
+    def has_room(mask: int, amounts: Amounts) -> bool:
+        return all(tallies[name].usage(mask).free >= amounts[name] for name in amounts)
 
     def has_compute(mask: int) -> bool:
-        return has_room(mask, compute) and any(has_room(home, memory) for home in _memory_homes(mask, groups))
+        return has_room(mask, compute) and any(
+            has_room(nodes, memory) for nodes in _memory_masks(mask, groups)
+        )
 
-    measures = {criterion: measure for criterion, (_, measure) in merits.items()}
-    if held:
-        measures[Criterion.EARLIER_DEVICES] = lambda mask: (mask & held in (held, mask),)
+    measures = {criterion: measure for criterion, (_, measure) in extra_criteria.items()}
+    if allocated_mask:
+        measures[Criterion.EARLIER_DEVICES] = lambda mask: (mask & allocated_mask in (allocated_mask, mask),)
     if devices:
         measures[Criterion.ROOM_FOR_DEVICES] = lambda mask: (has_room(mask, devices),)
-    if cpus:
-        measures[Criterion.EXPECTED_CPUS] = lambda mask: (mask & cpus != 0, mask & cpus == cpus)
+    if cpu_mask:
+        measures[Criterion.EXPECTED_CPUS] = lambda mask: (mask & cpu_mask != 0, mask & cpu_mask == cpu_mask)
     if compute:
         measures[Criterion.ROOM_FOR_CPUS_AND_MEMORY] = lambda mask: (has_compute(mask),)
 
@@ -65,12 +67,12 @@ def keep_together(
     lacking = devices if Criterion.ROOM_FOR_DEVICES in decisive else {}
     if Criterion.ROOM_FOR_CPUS_AND_MEMORY in decisive:
         lacking = lacking | compute
-    near = next((merits[criterion][0] for criterion in decisive if criterion in merits), None)
+    near = next((extra_criteria[criterion][0] for criterion in decisive if criterion in extra_criteria), None)
     return masks, MaskReasons(
-        allocated_mask=held,
+        allocated_mask=allocated_mask,
         lacking=lacking,
         is_guess=requester.requested is None,
-        cpu_mask=cpus if Criterion.EXPECTED_CPUS in decisive else 0,
+        cpu_mask=cpu_mask if Criterion.EXPECTED_CPUS in decisive else 0,
         near=near,
     )
 
@@ -84,7 +86,7 @@ def highest(masks: Sequence[int], measure: Measure) -> Sequence[int]:
     return [mask for mask, value in zip(masks, values, strict=True) if value == best]
 
 
-def _memory_homes(mask: int, groups: Collection[int]) -> list[int]:
+def _memory_masks(mask: int, groups: Collection[int]) -> list[int]:
     """Return the sets within ``mask`` that memory may come from: its nodes in no group, and whole groups."""
-    alone = mask & ~union_of(groups)
-    return [alone, *(group for group in groups if group & mask == group)]
+    ungrouped = mask & ~union_of(groups)
+    return [ungrouped, *(group for group in groups if group & mask == group)]

@@ -22,14 +22,14 @@ def vendors_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | No
     def rank(name: ResourceName) -> tuple[bool, ResourceName]:
         return node.located.get(name, NOT_LOCATED).kind is not DeviceKind.GPU, name
 
-    names = (request.requester.requested | request.requester.rest.keys()) & node.resources.keys()
+    names = (request.requester.requested | request.requester.pending.keys()) & node.resources.keys()
     return min((name for name in names if node.resources[name].leads), key=rank, default=None)
 
 
 def own_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
     """Return a resource that is still to come, and leads the request's."""
     closeness, kinds = node.resources[request.resource].settings.closeness, kinds_of(node.located)
-    upcoming = closeness.partners_of(request.resource, kinds).keys() & request.requester.rest.keys()
+    upcoming = closeness.partners_of(request.resource, kinds).keys() & request.requester.pending.keys()
     return min((name for name in upcoming if closeness.leads(name, request.resource, kinds)), default=None)
 
 
@@ -38,28 +38,33 @@ def upcoming_request(
 ) -> DeviceRequest | None:
     """Predict the kubelet's call for another resource; ``None`` if no such call can still come."""
     requester = request.requester
-    if resource is None or resource == request.resource or resource not in requester.rest:
+    if resource is None or resource == request.resource or resource not in requester.pending:
         return None
-    size = requester.rest[resource]
-    forced, offered = predicted_offer(request, node, resource, size)
-    if len(forced) + len(offered) < size:
+    size = requester.pending[resource]
+    must_include, available = predicted_offer(request, node, resource, size)
+    if len(must_include) + len(available) < size:
         return None
-    rest = {name: amount for name, amount in requester.rest.items() if name != resource}
-    requester = replace(requester, rest={**rest, request.resource: request.size})
+    pending = {name: amount for name, amount in requester.pending.items() if name != resource}
+    requester = replace(requester, pending={**pending, request.resource: request.size})
     if requester.pod is not None and requester.requested is not None and resource not in requester.requested:
         # Another container of the team requests it, with its own CPUs.
         other = [one for one in requester.pod.in_order if resource in one.limits][-1]
-        own = amounts_of(requester.pod, other)
-        rest = {one: amount for one, amount in requester.rest.items() if one in node.located} | own
-        del rest[resource]
+        amounts = amounts_of(requester.pod, other)
+        pending = {one: amount for one, amount in requester.pending.items() if one in node.located} | amounts
+        del pending[resource]
         requester = replace(
-            requester, container=other.name, requested=frozenset(own), rest=rest, held_mask=0, cpu_mask=0
+            requester,
+            container=other.name,
+            requested=frozenset(amounts),
+            pending=pending,
+            allocated_mask=0,
+            cpu_mask=0,
         )
     return replace(
         request,
         resource=resource,
-        offered=offered,
-        must_include=tuple(sorted(forced)),
+        available=available,
+        must_include=tuple(sorted(must_include)),
         size=size,
         requester=requester,
         affinity=_affinity(request, node),
@@ -75,15 +80,19 @@ def predicted_offer(
     It follows ``core.managers.devices``: devices of init containers first, then those of the Topology
     Manager's NUMA nodes, which this call's offer reveals if it leaves out the free devices of others.
     """
-    forced = frozenset(sorted(request.requester.reusable.get(resource, NO_IDS))[:size])
-    if len(forced) == size:
-        return forced, NO_IDS
-    free = free_devices(node.snapshot, resource) - forced
-    nodes = request.within or _affinity(request, node)
+    must_include = frozenset(sorted(request.requester.reusable.get(resource, NO_IDS))[:size])
+    if len(must_include) == size:
+        return must_include, NO_IDS
+    free = free_devices(node.snapshot, resource) - must_include
+    nodes = request.strict_mask or _affinity(request, node)
     if not nodes:
-        return forced, free
+        return must_include, free
     aligned = on_nodes(free, nodes, node.masks(resource))
-    return (forced, aligned) if len(forced) + len(aligned) >= size else (forced | aligned, free - aligned)
+    return (
+        (must_include, aligned)
+        if len(must_include) + len(aligned) >= size
+        else (must_include | aligned, free - aligned)
+    )
 
 
 def _affinity(request: DeviceRequest, node: NodeFacts) -> int:
@@ -92,23 +101,23 @@ def _affinity(request: DeviceRequest, node: NodeFacts) -> int:
         return request.affinity
     masks = node.masks(request.resource)
     aligned = frozenset(request.must_include) - request.requester.reusable.get(request.resource, NO_IDS)
-    others = free_devices(node.snapshot, request.resource) - (aligned or request.offered)
+    others = free_devices(node.snapshot, request.resource) - (aligned or request.available)
     if not others:
         return 0
-    nodes = union_of({masks.get(device, 0) for device in aligned or request.offered})
+    nodes = union_of({masks.get(device, 0) for device in aligned or request.available})
     return nodes if any(masks.get(device, 0) & ~nodes for device in others) else 0
 
 
-def beside(
+def with_allocated(
     request: DeviceRequest, leader: ResourceName, ids: Sequence[DeviceId], node: NodeFacts
 ) -> DeviceRequest:
     """Return the request as if the container already held the devices chosen in advance."""
-    masks, before = node.masks(leader), request.requester
+    masks, earlier = node.masks(leader), request.requester
     requester = replace(
-        before,
-        held={**before.held, leader: before.held.get(leader, NO_IDS).union(ids)},
-        held_mask=before.held_mask | union_of(masks.get(device, 0) for device in ids),
-        rest={name: amount for name, amount in before.rest.items() if name != leader},
+        earlier,
+        allocated={**earlier.allocated, leader: earlier.allocated.get(leader, NO_IDS).union(ids)},
+        allocated_mask=earlier.allocated_mask | union_of(masks.get(device, 0) for device in ids),
+        pending={name: amount for name, amount in earlier.pending.items() if name != leader},
     )
     return replace(request, requester=requester)
 

@@ -31,18 +31,18 @@ def vendor_first(
     placement: Placement, call: PreferredCall, index: DeviceIndex, sharing: Sharing, *, hives: Sequence[Ids]
 ) -> Steps:
     """Let the plugin choose from the whole offer."""
-    offered = frozenset(call.available).difference(call.must_include)
-    order = preference_order(placement, offered, call.must_include, index=index, sharing=sharing)
-    own = _with_ids(placement, tuple(order[: call.size]), index)
-    whole = replace(call, available=tuple(order))
-    chosen = _accept(own, whole, (yield whole), index)
+    available = frozenset(call.available).difference(call.must_include)
+    order = preference_order(placement, available, call.must_include, index=index, sharing=sharing)
+    placed = _with_ids(placement, tuple(order[: call.size]), index)
+    full_call = replace(call, available=tuple(order))
+    chosen = _accept(placed, full_call, (yield full_call), index)
     lossless = sharing.unlinked or (call.size == 1 and sharing.whole)
     if not lossless and sharing.whole and _is_as_linked(placement.ids, chosen.ids, hives=hives, index=index):
         # Among the equals, the plugin would take the lowest addresses, which may break an idle hive.
-        lossless, placement = True, replace(placement, equals=NO_IDS)
-    if chosen.by_vendor and lossless and not _agrees(chosen.ids, placement):
+        lossless, placement = True, replace(placement, equally_good=NO_IDS)
+    if chosen.by_vendor and lossless and not _is_as_good(chosen.ids, placement):
         # A plugin that has to have its first choice, such as a scheduler's booking, returns nothing here.
-        narrow = _among_equals(placement, call, index)
+        narrow = _narrowed_call(placement, call, index)
         second = _accept(placement, narrow, (yield narrow), index)
         if second.by_vendor:
             return second
@@ -51,57 +51,57 @@ def vendor_first(
 
 def numaplace_first(placement: Placement, call: PreferredCall, index: DeviceIndex) -> Steps:
     """Let the plugin choose among the devices that are equally good for numaplace."""
-    if not placement.equals:
+    if not placement.equally_good:
         return placement
-    narrow = _among_equals(placement, call, index)
+    narrow = _narrowed_call(placement, call, index)
     return _accept(placement, narrow, (yield narrow), index)
 
 
 def _is_as_linked(
-    own: Sequence[DeviceId], vendors: Sequence[DeviceId], *, hives: Sequence[Ids], index: DeviceIndex
+    placed: Sequence[DeviceId], vendor_ids: Sequence[DeviceId], *, hives: Sequence[Ids], index: DeviceIndex
 ) -> bool:
     """Return whether numaplace's GPUs are known to cost neither an XGMI link nor a further NUMA node."""
     return (
-        NO_IDS.union(*hives).issuperset(vendors)
-        and linked_pairs(own, hives) >= linked_pairs(vendors, hives)
-        and width(index.mask_of(own)) <= width(index.mask_of(vendors))
+        NO_IDS.union(*hives).issuperset(vendor_ids)
+        and linked_pairs(placed, hives) >= linked_pairs(vendor_ids, hives)
+        and width(index.mask_of(placed)) <= width(index.mask_of(vendor_ids))
     )
 
 
-def _among_equals(placement: Placement, call: PreferredCall, index: DeviceIndex) -> PreferredCall:
-    available = tuple(index.ordered({*placement.equals, *placement.ids}))
-    if not placement.equals:
+def _narrowed_call(placement: Placement, call: PreferredCall, index: DeviceIndex) -> PreferredCall:
+    available = tuple(index.ordered({*placement.equally_good, *placement.ids}))
+    if not placement.equally_good:
         return replace(call, available=available)
-    fixed = tuple(device for device in placement.ids if device not in placement.equals)
+    fixed = tuple(device for device in placement.ids if device not in placement.equally_good)
     return replace(call, available=available, must_include=fixed)
 
 
-def _accept(own: Placement, call: PreferredCall, response: Response, index: DeviceIndex) -> Placement:
+def _accept(placement: Placement, call: PreferredCall, response: Response, index: DeviceIndex) -> Placement:
     """Use the response as the kubelet would: ignore ids that were not offered, and fill up a short one."""
     if response is None:
-        return own
+        return placement
     if isinstance(response, VendorChoice):
-        return replace(own, vendor=response)
-    offered = frozenset(call.available).difference(call.must_include)
-    usable = [device for device in response if device in offered]
+        return replace(placement, vendor=response)
+    available = frozenset(call.available).difference(call.must_include)
+    usable = [device for device in response if device in available]
     if not usable:
-        return replace(own, vendor=VendorChoice.INVALID)
-    ids = tuple(dict.fromkeys((*call.must_include, *usable, *own.ids)))[: call.size]
+        return replace(placement, vendor=VendorChoice.INVALID)
+    ids = tuple(dict.fromkeys((*call.must_include, *usable, *placement.ids)))[: call.size]
     result = VendorChoice.TAKEN if sorted(response) == sorted(ids) else VendorChoice.INVALID
-    return replace(_with_ids(own, ids, index), vendor=result, by_vendor=True)
+    return replace(_with_ids(placement, ids, index), vendor=result, by_vendor=True)
 
 
-def _agrees(ids: Sequence[DeviceId], placement: Placement) -> bool:
+def _is_as_good(ids: Sequence[DeviceId], placement: Placement) -> bool:
     """Return whether the ids are as good for numaplace as the placement's own."""
-    return placement.equals.issuperset(set(ids).symmetric_difference(placement.ids))
+    return placement.equally_good.issuperset(set(ids).symmetric_difference(placement.ids))
 
 
 def _with_ids(placement: Placement, ids: tuple[DeviceId, ...], index: DeviceIndex) -> Placement:
     """Return the placement with other devices, without the reasons that do not hold for them."""
-    if _agrees(ids, placement):
+    if _is_as_good(ids, placement):
         return replace(placement, ids=ids)
     masks = [mask for device in ids if (mask := index.mask.get(device, 0))]
     inside = all(mask & (placement.choice.mask or 0) for mask in masks)
     return replace(
-        placement, ids=ids, equals=frozenset(), near=None, moved_to=None if inside else union_of(masks)
+        placement, ids=ids, equally_good=frozenset(), near=None, moved_to=None if inside else union_of(masks)
     )

@@ -54,7 +54,7 @@ class Attribution:
     pod: Pod | None = None
     container: str | None = None
     request: Amounts | None = None
-    rest: Amounts = field(default_factory=dict)
+    pending: Amounts = field(default_factory=dict)
     later: Amounts | None = None
     likely: str = ""
 
@@ -70,7 +70,7 @@ class Attribution:
         return replace(
             self,
             request=None if self.request is None else {**self.request, **amounts},
-            rest={name: amount for name, amount in self.rest.items() if name not in amounts},
+            pending={name: amount for name, amount in self.pending.items() if name not in amounts},
         )
 
 
@@ -135,7 +135,7 @@ def attribute(
         pod=found[0].pod if admission.pod is not None else None,
         container=found[0].container.name if len(found) == 1 else None,
         request=request,
-        rest={name: amount for name, amount in (request or {}).items() if name not in held | {resource}},
+        pending={name: amount for name, amount in (request or {}).items() if name not in held | {resource}},
         later=reduce(_larger, (asker.later for asker in first_init.values()), _NOTHING),
         likely=likely,
     )

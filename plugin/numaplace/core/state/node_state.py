@@ -317,18 +317,20 @@ class NodeState:
         ``attribution`` is the result of ``attribute_preference``, or ``None`` if the List is too old for it.
         """
         if attribution is None or snapshot is None:
-            return Requester(rest=self._guess_pending(resource, size, held=()))
+            return Requester(pending=self._guess_pending(resource, size, allocated=()))
         container = self._listed_container(attribution, resource)
-        held = _devices_of(container) if container else {}
+        allocated = _devices_of(container) if container else {}
         pod, listed_pod, request = attribution.pod, attribution.admission.pod, attribution.request
         return Requester(
             pod=pod,
             container=attribution.container,
             requested=None if request is None else frozenset(request),
-            rest=self._guess_pending(resource, size, held=held) if request is None else attribution.rest,
-            held=held,
-            held_mask=snapshot.container_mask(container) if container else 0,
-            pod_held={one.name: _devices_of(one) for one in listed_pod.containers} if listed_pod else {},
+            pending=self._guess_pending(resource, size, allocated=allocated)
+            if request is None
+            else attribution.pending,
+            allocated=allocated,
+            allocated_mask=snapshot.container_mask(container) if container else 0,
+            pod_allocated={one.name: _devices_of(one) for one in listed_pod.containers} if listed_pod else {},
             # No List shows init containers, so their grants stay in flight.
             reusable=self.ledger.in_flight_of(pod.key) if pod and pod.init_containers else {},
         )
@@ -346,10 +348,12 @@ class NodeState:
     def _claimed_by(self, attribution: Attribution) -> tuple[DeviceBlock, ...]:
         return self.claims.of(attribution.pod.key, attribution.likely) if attribution.pod else ()
 
-    def _guess_pending(self, resource: ResourceName, size: int, *, held: Collection[ResourceName]) -> Amounts:
+    def _guess_pending(
+        self, resource: ResourceName, size: int, *, allocated: Collection[ResourceName]
+    ) -> Amounts:
         """Return the other devices that earlier containers with this request had, and this one lacks."""
         usual = self.logs.companions.companions(resource, size)
-        return {name: amount for name, amount in usual.items() if name not in held}
+        return {name: amount for name, amount in usual.items() if name not in allocated}
 
     def granted_to(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
         """Return who requested what was just granted, by a List that was sent during the call to us."""

@@ -25,13 +25,13 @@ class Requester:
     container: str | None = None
     requested: frozenset[ResourceName] | None = None
     """The names of all resources that the container requests; ``None`` if its spec is not known."""
-    rest: Amounts = field(default_factory=dict)
+    pending: Amounts = field(default_factory=dict)
     """The amounts that the kubelet will allocate after this call's devices. Without a spec, it is a guess."""
-    held: IdsByResource = field(default_factory=dict)
+    allocated: IdsByResource = field(default_factory=dict)
     """The devices that the container already has."""
-    held_mask: int = 0
+    allocated_mask: int = 0
     """The NUMA nodes of those devices; 0 if there are none, or they are not known."""
-    pod_held: Mapping[str, IdsByResource] = field(default_factory=dict)
+    pod_allocated: Mapping[str, IdsByResource] = field(default_factory=dict)
     """The devices that each container of the pod already has, by the container's name."""
     reusable: IdsByResource = field(default_factory=dict)
     """The devices of the pod's init containers, which the kubelet passes on to the next containers."""

@@ -27,7 +27,7 @@ from numaplace.core.model.names import DeviceId, IdsByResource, PodKey, Resource
 from numaplace.core.model.pod import Pod
 from numaplace.core.placement.call import DeviceRequest, NodeFacts
 from numaplace.core.placement.candidates import fitting_masks
-from numaplace.core.placement.decide import Advance, Decided, decide
+from numaplace.core.placement.decide import AdvancePlacement, Decided, decide
 from numaplace.core.placement.pairs import pairs_of
 from numaplace.core.placement.reasons import Placement, VendorChoice
 from numaplace.core.placement.settings import PlacementSettings
@@ -159,7 +159,7 @@ class Decider:
         self._log = log
         self._clock = clock
         self._served: dict[ResourceName, Served] = {}
-        self._advance: Advance | None = None
+        self._advance: AdvancePlacement | None = None
 
     def serves(self, resource: ResourceName, served: Served | None) -> None:
         """Register a resource, so that a container's other devices can follow its vendor's choice.
@@ -236,7 +236,7 @@ class Decider:
             attribution = state.attribute_preference(ask.resource, ask.size, specs=specs)
         requester = state.requester(ask.resource, ask.size, attribution=attribution, snapshot=snapshot)
         pod = requester.pod
-        upcoming = requester.rest.keys() | (
+        upcoming = requester.pending.keys() | (
             pod.effective_limits.keys() if pod and len(pod.in_order) > 1 else ()
         )
         served = {name: self._served[name] for name in (upcoming & self._served.keys()) - state.elsewhere}
@@ -333,7 +333,7 @@ class Decider:
             return replace(
                 request,
                 requester=replace(requester, cpu_mask=cpus),
-                within=cpus if settings.strict else 0,
+                strict_mask=cpus if settings.strict else 0,
                 free_cpus=planner.free_cpus(requester.pod),
             )
         if settings.follow_cpus and snapshot is not None:
@@ -380,7 +380,7 @@ class Decider:
         if decision.placement.vendor is not None:
             self._metrics.vendor_chose(ask.resource, decision.placement.vendor)
         facts = ask.served.facts
-        held = {**decision.request.requester.held, ask.resource: decision.placement.ids}
+        allocated = {**decision.request.requester.allocated, ask.resource: decision.placement.ids}
         masks = [mask for device in decision.placement.ids if (mask := facts.index.mask.get(device, 0))]
         if masks:
             self._metrics.aligned(
@@ -391,7 +391,9 @@ class Decider:
             decision.placement,
             attribution=decision.attribution,
             snapshot=decision.snapshot,
-            pairs=pairs_of(held, located=self._node_state.now.located, closeness=facts.settings.closeness),
+            pairs=pairs_of(
+                allocated, located=self._node_state.now.located, closeness=facts.settings.closeness
+            ),
             degraded=decision.degraded,
             now=self._clock(),
         )

@@ -18,7 +18,7 @@ from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, Res
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
 from numaplace.core.placement.bridges import learn_bridges, unknown_gpus
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
-from numaplace.core.placement.decide import Advance, decide
+from numaplace.core.placement.decide import AdvancePlacement, decide
 from numaplace.core.placement.index import DeviceIndex, index_devices
 from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.settings import PlacementSettings
@@ -47,7 +47,7 @@ class PreferredPlugin:
         self._settings = settings
         self._by_resource: dict[ResourceName, PlacementSettings] = {}
         self._vendors = vendors
-        self._advance: Advance | None = None
+        self._advance: AdvancePlacement | None = None
         self._placements: dict[tuple[str, ResourceName], Placement] = {}
         self._freed: dict[ResourceName, dict[DeviceId, float]] = {}
         self._indexes: dict[ResourceName, tuple[Mapping[DeviceId, Device], DeviceIndex]] = {}
@@ -75,22 +75,22 @@ class PreferredPlugin:
             Requester(
                 pod=pod,
                 container=container.name,
-                held=held,
-                pod_held=pod_held,
+                allocated=held,
+                pod_allocated=pod_held,
                 reusable=_reusable(pod, pod_held),
-                held_mask=mask_of(
+                allocated_mask=mask_of(
                     numa for name, ids in held.items() for id_ in ids for numa in node.nodes_of(name, id_)
                 ),
-                rest={name: n for name, n in asked.items() if name != call.resource and name not in held},
+                pending={name: n for name, n in asked.items() if name != call.resource and name not in held},
                 requested=frozenset(asked),
                 cpu_mask=cpus,
             ),
             free_cpus=self.free_cpus(pod),
-            within=cpus if self._settings.strict else 0,
+            strict_mask=cpus if self._settings.strict else 0,
         )
         names = pod.effective_limits.keys() & node.devices.resources
         resources = {name: self._resource(node, name) for name in names if name not in self.foreign}
-        snapshot = node.snapshot(pod, {call.resource: request.offered})
+        snapshot = node.snapshot(pod, {call.resource: request.available})
         for name in resources.keys() & self._vendors.keys():
             self._learn_bridges(node, name, resources[name])
         facts = NodeFacts(node.topology, snapshot, node.located, resources, self.freed_at)
