@@ -31,7 +31,7 @@ from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.state.attribution import NO_SPECS, Specs
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Decider
-from numaplace.daemon.preference.request import PreferredRequest
+from numaplace.daemon.preference.request import IncomingCall
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
 
@@ -181,7 +181,7 @@ class _Node:
             taken = {one for _, had in self.running for one in had.get(resource, ())}
             offered = frozenset(self._index[resource].rank.keys() - taken)
             call = self._decider.begin(resource)
-            request = PreferredRequest(resource, offered, (), size, self._served[resource], call)
+            request = IncomingCall(resource, offered, (), size, self._served[resource], call)
             started = time.thread_time()
             held[resource] = await self._decider.decide(request)
             took += time.thread_time() - started

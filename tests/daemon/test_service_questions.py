@@ -18,7 +18,7 @@ from numaplace.core.model.observation import Observation
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.preference.request import Call
+from numaplace.daemon.preference.request import CallStart
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.host_supply import MAX_REMOVED, HostSupply
 from numaplace.daemon.resources.service import ResourceService
@@ -73,11 +73,11 @@ class Decider:
         self.clock = clock
 
     def begin(self, resource, *, needs_list):
-        return Call(self.clock(), None)
+        return CallStart(self.clock(), None)
 
     async def decide(self, ask):
         ids = fallback(ask.available, ask.must_include, ask.size)
-        self.node_state.answered(ask.resource, ids, attribution=None, asked_at_seconds=ask.call.at_seconds)
+        self.node_state.preferred(ask.resource, ids, attribution=None, called_at_seconds=ask.start.at_seconds)
         return ids
 
 

@@ -68,20 +68,20 @@ class NodeStateHolder:
         self.now = self.now.offered(resource, ids, now_seconds=self._clock())
         return self.now
 
-    def answered(
+    def preferred(
         self,
         resource: ResourceName,
         ids: Sequence[DeviceId],
         *,
         attribution: Attribution | None,
-        asked_at_seconds: float,
+        called_at_seconds: float,
     ) -> None:
         """Record a response to GetPreferredAllocation. A later Allocate of these ids is for the same pod."""
-        self.now = self.now.answered(
+        self.now = self.now.preferred(
             resource,
             ids,
             attribution=attribution,
-            asked_at_seconds=asked_at_seconds,
+            called_at_seconds=called_at_seconds,
             now_seconds=self._clock(),
         )
 

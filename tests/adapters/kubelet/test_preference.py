@@ -3,9 +3,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.adapters.kubelet.plugin.preference import (
-    complaint_about_answer,
-    complaint_about_request,
     fallback,
+    request_problem,
+    response_problem,
 )
 
 names = st.sampled_from([f"d{n}" for n in range(12)])
@@ -17,9 +17,9 @@ sizes = st.integers(-3, 16)
 @given(st.frozensets(names, min_size=1), lists, st.data())
 def test_the_fallback_is_valid_wherever_a_valid_answer_exists(available, must, data):
     size = data.draw(st.integers(max(len(set(must)), 1), len(available.union(must))))
-    assert complaint_about_request(available, must, size) == ""
+    assert request_problem(available, must, size) == ""
     answer = fallback(available, must, size)
-    assert complaint_about_answer(answer, available=available, must_include=must, size=size) == ""
+    assert response_problem(answer, available=available, must_include=must, size=size) == ""
 
 
 @given(ids, lists, sizes)

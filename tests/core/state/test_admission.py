@@ -6,7 +6,7 @@ from core.state.stateio import cases
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.state.admission import AdmissionLog, holding_container
+from numaplace.core.state.admission import AdmissionLog, partly_allocated_container
 from numaplace.core.state.ledger import GrantLedger
 from numaplace.core.state.list_change import ListChange
 from numaplace.core.state.snapshot import build_snapshot
@@ -48,7 +48,7 @@ def test_who_is_asking(case):
                 snapshot = build_snapshot(
                     topology=TOPOLOGY, allocatable=Allocatable(), pods=pods, devices={}, taken_at_seconds=now
                 )
-                container = holding_container(admission, step["ask"], latest=ledger.latest)
+                container = partly_allocated_container(admission, step["ask"], latest=ledger.latest)
                 mask = 0 if container is None else snapshot.container_mask(container)
                 assert list(nodes_of(mask)) == step["held"]
             log = log.decided(admission, change.entries, now_seconds=now)

@@ -36,7 +36,7 @@ class Node:
     def granted(self, resource, ids, *, now_seconds, pod=None):
         ledger = self.ledger
         if pod is not None:
-            ledger = ledger.answered(resource, ids, asked_at_seconds=now_seconds, pod=pod)
+            ledger = ledger.preferred(resource, ids, called_at_seconds=now_seconds, pod=pod)
         return Node(ledger.granted(resource, ids, now_seconds=now_seconds), self.list)
 
     def offered(self, resource, ids, *, now_seconds):

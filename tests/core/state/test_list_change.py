@@ -63,16 +63,16 @@ def test_the_same_list_again_is_not_looked_at():
 
 def test_all_pods_of_another_kubelet_come_anew():
     before = first([pod("a", "g0"), pod("b", "g1")])
-    change = then(replace(before, final=True), [pod("a", "g0")])
+    change = then(replace(before, is_before_restart=True), [pod("a", "g0")])
     assert (names(change.pods.came), names(change.pods.gone)) == ({"a"}, {"b"})
     assert change.devices.removed == {"gpu": {"g1"}}
-    assert change.another
-    assert not then(change, [pod("a", "g0")]).another
-    assert not change.then(change.observation).another
+    assert change.is_after_restart
+    assert not then(change, [pod("a", "g0")]).is_after_restart
+    assert not change.then(change.observation).is_after_restart
 
 
 def test_another_kubelet_without_pods_is_a_change():
-    change = then(replace(first([pod("a", "g0")]), final=True), [])
+    change = then(replace(first([pod("a", "g0")]), is_before_restart=True), [])
     assert (bool(change.pods), names(change.pods.gone)) == (True, {"a"})
 
 

@@ -65,7 +65,7 @@ def test_a_usual_companion_that_the_container_has_is_not_expected_again(has_nic,
 def test_an_answer_says_whose_the_grant_is_and_since_when_a_list_shows_it():
     state = see(START, pod("a"), at=1.0)
     attribution = attributed(state)
-    state = state.answered(GPU, ("g0",), attribution=attribution, asked_at_seconds=0.9, now_seconds=1.1)
+    state = state.preferred(GPU, ("g0",), attribution=attribution, called_at_seconds=0.9, now_seconds=1.1)
     first = state.granted(GPU, ("g0",), now_seconds=1.2)
     assert (first.ledger.latest.pod, first.ledger.latest.shown_since_seconds) == (("default", "a"), 0.9)
     others = [
@@ -80,7 +80,7 @@ def test_an_answer_says_whose_the_grant_is_and_since_when_a_list_shows_it():
 def test_the_checkpoint_does_not_keep_the_grant_of_a_pod_that_ended_before_any_list_showed_it():
     state = see(START, pod("a"), at=1.0)
     attribution = attributed(state)
-    state = state.answered(GPU, ("g0",), attribution=attribution, asked_at_seconds=0.9, now_seconds=1.1)
+    state = state.preferred(GPU, ("g0",), attribution=attribution, called_at_seconds=0.9, now_seconds=1.1)
     state = state.granted(GPU, ("g0",), now_seconds=1.2)
     state = state.written({GPU: frozenset({"g0"})}, since=state)
     assert see(state, pod("a"), at=2.0).unshown() == {GPU: {"g0"}}
@@ -172,5 +172,5 @@ def test_a_decision_made_for_a_kubelet_that_has_gone_breaks_nothing():
     state = see(START, pod("a"), pod("b", "g0"), at=1.0)
     attribution = attributed(see(state, pod("a"), pod("b", "g0"), pod("c"), at=2.0))
     state = state.kubelet_restarted(now_seconds=3.0)
-    state = state.answered(GPU, ("g1",), attribution=attribution, asked_at_seconds=1.5, now_seconds=3.0)
+    state = state.preferred(GPU, ("g1",), attribution=attribution, called_at_seconds=1.5, now_seconds=3.0)
     assert see(state, at=4.0).complete == set()

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from numaplace.core.model.device import Device
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.state.admission import AdmissionLog, holding_container
+from numaplace.core.state.admission import AdmissionLog, partly_allocated_container
 from numaplace.core.state.ledger import GrantLedger
 from numaplace.core.state.list_change import ListChange
 from numaplace.core.state.snapshot import ContributionCache, build_snapshot
@@ -172,6 +172,6 @@ def test_the_ledger_and_the_log_take_any_history(history):
             devices={},
             granted=ledger.in_flight(),
         )
-        container = holding_container(admission, "gpu", latest=ledger.latest)
+        container = partly_allocated_container(admission, "gpu", latest=ledger.latest)
         assert container is None or snapshot.container_mask(container) & ~TOPOLOGY.mask == 0
         log = log.decided(admission, change.entries, now_seconds=now)

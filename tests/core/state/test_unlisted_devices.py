@@ -86,6 +86,6 @@ def test_a_device_that_is_listed_again_may_be_kept_after_that():
 def test_another_kubelet_lists_anew_and_goes_by_what_was_written():
     """Its running pods are listed one after the other: those to come are not taken for ended ones."""
     node = Node(written=BOTH, listed=BOTH)
-    node.log, node.list = node.log.of_another_kubelet(), ListChange()
+    node.log, node.list = node.log.after_kubelet_restart(), ListChange()
     node.listed({})
     assert node.held() == BOTH

@@ -118,10 +118,10 @@ def role_of(
 
 
 def port_uses_of(
-    located: Located, allocated: Ids, free_by_port: Mapping[Port, Ids] | None = None
+    located: Located, allocated: Ids, available_by_port: Mapping[Port, Ids] | None = None
 ) -> list[PortUse]:
-    """Return the ports with devices that are ``free_by_port``, in that order, or ``allocated``."""
-    allocated_by_port, available = located.by_port(allocated), free_by_port or {}
+    """Return the ports with devices that are ``available_by_port``, in that order, or ``allocated``."""
+    allocated_by_port, available = located.by_port(allocated), available_by_port or {}
     port_uses = []
     for port in {**available, **allocated_by_port}:
         counts = len(allocated_by_port.get(port, ())), len(available.get(port, ()))
@@ -163,7 +163,9 @@ def _with_rails(networks: Sequence[Network], located: Sequence[Located]) -> list
             found.append(network)
             continue
         turns = sorted(
-            (allocated + turn, port) for port, allocated, free, _ in network.port_uses for turn in range(free)
+            (allocated + turn, port)
+            for port, allocated, available, _ in network.port_uses
+            for turn in range(available)
         )
         taken = Counter(port for _, port in turns[: network.needed])
         rails += [

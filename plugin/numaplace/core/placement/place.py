@@ -176,7 +176,7 @@ class _Placer:
         ):
             return self.placement(choice, favored)
         # The partners mattered, so only the devices of the same port are equally good.
-        same_port = next(same_ids for same_ids in pools.values() if ids[-1] in same_ids)
+        same_port = next(port_ids for port_ids in pools.values() if ids[-1] in port_ids)
         return self.placement(choice, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, purpose))
 
     def _runners_up(self, choice: MaskChoice, favored: Sequence[DeviceId]) -> list[DeviceId]:

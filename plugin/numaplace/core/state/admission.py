@@ -26,18 +26,18 @@ from numaplace.core.state.list_change import Entries, ListChange
 class UnderAdmission:
     """The List entries of the pods that may be under admission. A recreated pod may appear twice."""
 
-    able: tuple[PodUse, ...] = ()
+    possible: tuple[PodUse, ...] = ()
 
     @property
     def candidates(self) -> tuple[PodKey, ...]:
-        return tuple(sorted({pod.key for pod in self.able}))
+        return tuple(sorted({pod.key for pod in self.possible}))
 
     @property
     def pod(self) -> PodUse | None:
-        return self.able[0] if len(self.able) == 1 else None
+        return self.possible[0] if len(self.possible) == 1 else None
 
 
-def holding_container(
+def partly_allocated_container(
     admission: UnderAdmission, resource: ResourceName, *, latest: Grant | None = None
 ) -> ContainerUse | None:
     """Return the requesting container if it already holds devices, else ``None``.
@@ -48,11 +48,11 @@ def holding_container(
     later container after all, that one follows its own pod's node, which costs spread, not admission.
     """
     pod = admission.pod
-    last = -1 if pod is None else last_touched(pod)
+    last = -1 if pod is None else last_allocated_index(pod)
     if pod is None or last < 0:
         return None
     container = pod.containers[last]
-    if is_done(container) or has_resource(container, resource):
+    if has_cpus_or_memory(container) or has_resource(container, resource):
         return None
     if last < len(pod.containers) - 1 and (latest is None or not _holds(container, latest)):
         return None
@@ -88,13 +88,13 @@ class AdmissionLog:
         If the grant was made since a decision after which no new pod has appeared, it can only be for the pod
         still under admission: of several candidates, the one that holds it is the one.
         """
-        open_ = (pod for key in entries.keys() - self.complete for pod in entries[key])
-        able = tuple(pod for pod in open_ if can_ask(pod, resource))
+        unfinished = (pod for key in entries.keys() - self.complete for pod in entries[key])
+        possible = tuple(pod for pod in unfinished if may_request(pod, resource))
         since = self._decided_at_seconds
-        if len(able) > 1 and latest is not None and since is not None and latest.at_seconds >= since:
-            holders = tuple(pod for pod in able if any(_holds(one, latest) for one in pod.containers))
-            able = holders if len(holders) == 1 else able
-        return UnderAdmission(able)
+        if len(possible) > 1 and latest is not None and since is not None and latest.at_seconds >= since:
+            holders = tuple(pod for pod in possible if any(_holds(one, latest) for one in pod.containers))
+            possible = holders if len(holders) == 1 else possible
+        return UnderAdmission(possible)
 
     def decided(self, admission: UnderAdmission, entries: Entries, *, now_seconds: float) -> AdmissionLog:
         """Note a decision on the List observed last. If the pod is known, all others are complete."""
@@ -105,24 +105,24 @@ class AdmissionLog:
         return replace(self, complete=complete, _decided_at_seconds=first)
 
 
-def can_ask(pod: PodUse, resource: ResourceName) -> bool:
+def may_request(pod: PodUse, resource: ResourceName) -> bool:
     """Return whether some container of the pod can still ask; a pod listed without containers can."""
-    last = last_touched(pod)
+    last = last_allocated_index(pod)
     if last < len(pod.containers) - 1 or last < 0:
         return True
-    return not is_done(pod.containers[last]) and not has_resource(pod.containers[last], resource)
+    return not has_cpus_or_memory(pod.containers[last]) and not has_resource(pod.containers[last], resource)
 
 
-def last_touched(pod: PodUse) -> int:
+def last_allocated_index(pod: PodUse) -> int:
     """Return the index of the last container that holds anything, else -1: those before it are done."""
     for index in range(len(pod.containers) - 1, -1, -1):
         container = pod.containers[index]
-        if container.devices or is_done(container):
+        if container.devices or has_cpus_or_memory(container):
             return index
     return -1
 
 
-def is_done(container: ContainerUse) -> bool:
+def has_cpus_or_memory(container: ContainerUse) -> bool:
     """Return whether the container has exclusive CPUs or memory, which come after its devices."""
     return bool(container.cpus) or any(block.size_bytes > 0 for block in container.memory)
 

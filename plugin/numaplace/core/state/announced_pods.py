@@ -15,34 +15,34 @@ from numaplace.core.state.list_change import ListChange
 class AnnouncedPods:
     """Records when each pod was announced: an earlier List may contain an older pod of the same name."""
 
-    _since: Mapping[PodKey, tuple[PodUid, float]] = field(default_factory=dict)
+    _announced: Mapping[PodKey, tuple[PodUid, float]] = field(default_factory=dict)
     _listed: Mapping[PodKey, PodUid] = field(default_factory=dict)
-    _forgot_at: float = float("-inf")
+    _kubelet_lost_at: float = float("-inf")
 
     @property
     def known(self) -> frozenset[PodKey]:
-        return frozenset(self._since)
+        return frozenset(self._announced)
 
     def forgotten(self, *, now_seconds: float) -> AnnouncedPods:
         """Forget who was listed: a kubelet that has just started admits all pods again."""
-        return AnnouncedPods(self._since, {}, now_seconds)
+        return AnnouncedPods(self._announced, {}, now_seconds)
 
     def announced(self, specs: Specs, *, now_seconds: float) -> AnnouncedPods:
-        before = self._since
+        before = self._announced
         since = {
             key: before[key] if key in before and before[key][0] == pod.uid else (pod.uid, now_seconds)
             for key, pod in specs.pods.items()
         }
         listed = {key: uid for key, uid in self._listed.items() if key in since}
-        return AnnouncedPods(since, listed, self._forgot_at)
+        return AnnouncedPods(since, listed, self._kubelet_lost_at)
 
     def after_list(self, change: ListChange) -> AnnouncedPods:
         taken_at_seconds = change.taken_at_seconds
-        if not self._since or taken_at_seconds < self._forgot_at:
+        if not self._announced or taken_at_seconds < self._kubelet_lost_at:
             return self
         shown = {
             key: uid
-            for key, (uid, at_seconds) in self._since.items()
+            for key, (uid, at_seconds) in self._announced.items()
             if at_seconds <= taken_at_seconds and key in change.entries
         }
         return replace(self, _listed={**self._listed, **shown})
@@ -59,6 +59,6 @@ class AnnouncedPods:
                 return True
             if key not in change.entries:
                 return self._listed.get(key) != specs.pods[key].uid
-            return key in self._since and self._since[key][1] > change.taken_at_seconds
+            return key in self._announced and self._announced[key][1] > change.taken_at_seconds
 
         return tuple(pod for key, pod in specs.pods.items() if is_coming(key))

@@ -18,7 +18,13 @@ from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.names import Amounts, Ids, PodKey, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse, ids_by_resource
-from numaplace.core.state.admission import UnderAdmission, can_ask, has_resource, is_done, last_touched
+from numaplace.core.state.admission import (
+    UnderAdmission,
+    has_cpus_or_memory,
+    has_resource,
+    last_allocated_index,
+    may_request,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +62,7 @@ class Attribution:
     request: Amounts | None = None
     pending: Amounts = field(default_factory=dict)
     later: Amounts | None = None
-    likely: str = ""
+    likely_container: str = ""
 
     @property
     def pod_key(self) -> PodKey | None:
@@ -64,7 +70,7 @@ class Attribution:
         listed = self.admission.pod
         return listed.key if listed else None
 
-    def holding(self, claimed: Collection[DeviceBlock]) -> Attribution:
+    def with_claimed(self, claimed: Collection[DeviceBlock]) -> Attribution:
         """Count claimed devices as requested and held. An extended resource may be served by a claim."""
         amounts = {name: len(ids) for name, ids in ids_by_resource(claimed).items()}
         return replace(
@@ -75,13 +81,13 @@ class Attribution:
 
 
 @dataclass(frozen=True, slots=True)
-class _Asker:
+class _Match:
     pod: Pod
     container: Container
     use: ContainerUse | None
 
     @property
-    def held(self) -> frozenset[ResourceName]:
+    def allocated(self) -> frozenset[ResourceName]:
         return frozenset(block.resource for block in self.use.devices) if self.use else frozenset()
 
     @property
@@ -103,41 +109,43 @@ def attribute(
 ) -> Attribution:
     """``is_preference``: the call is GetPreferredAllocation, which the kubelet skips for reused devices."""
     unknown: list[PodUse] = []
-    askers: list[tuple[PodUse, _Asker]] = []
-    for use in admission.able:
+    matches: list[tuple[PodUse, _Match]] = []
+    for use in admission.possible:
         spec = specs.pods.get(use.key)
-        if spec is None or not _belong_together(use, spec):
+        if spec is None or not _agrees_with_spec(use, spec):
             unknown.append(use)
         else:
-            askers.extend((use, asker) for asker in _askers(use, spec, resource, size))
-    able = {id(use): use for use in (*unknown, *(use for use, _ in askers))}
-    if not able:
+            matches.extend((use, match) for match in _matches(use, spec, resource, size))
+    possible = {id(use): use for use in (*unknown, *(use for use, _ in matches))}
+    if not possible:
         return Attribution(admission)
-    admission = UnderAdmission(tuple(able.values()))
+    admission = UnderAdmission(tuple(possible.values()))
     if unknown:
         return Attribution(admission)
-    found = [asker for _, asker in askers]
+    found = [match for _, match in matches]
     # Containers are admitted in order, and an init container's devices pass to the next one.
-    likely = min(found, key=lambda asker: asker.container.kind is ContainerKind.INIT).container.name
+    likely_container = min(found, key=lambda match: match.container.kind is ContainerKind.INIT).container.name
     is_next = found[0].use is not None or found[0].container.kind is ContainerKind.INIT
     if is_preference and admission.pod is not None and is_next:
         # Later containers of this size call once it is listed with its devices, or reuse an init container's.
         del found[1:]
-    requests = [amounts_of(asker.pod, asker.container) for asker in found]
+    requests = [amounts_of(match.pod, match.container) for match in found]
     request = requests[0] if all(one == requests[0] for one in requests) else None
     # What comes after a pod's first init container includes what comes after the others.
     first_init = {
-        asker.pod.key: asker for asker in reversed(found) if asker.container.kind is ContainerKind.INIT
+        match.pod.key: match for match in reversed(found) if match.container.kind is ContainerKind.INIT
     }
-    held = found[0].held if len(found) == 1 else frozenset((resource,))
+    allocated = found[0].allocated if len(found) == 1 else frozenset((resource,))
     return Attribution(
         admission,
         pod=found[0].pod if admission.pod is not None else None,
         container=found[0].container.name if len(found) == 1 else None,
         request=request,
-        pending={name: amount for name, amount in (request or {}).items() if name not in held | {resource}},
-        later=reduce(_larger, (asker.later for asker in first_init.values()), _NOTHING),
-        likely=likely,
+        pending={
+            name: amount for name, amount in (request or {}).items() if name not in allocated | {resource}
+        },
+        later=reduce(_larger, (match.later for match in first_init.values()), _NOTHING),
+        likely_container=likely_container,
     )
 
 
@@ -153,27 +161,27 @@ def attributed_container(attribution: Attribution) -> ContainerUse | None:
     return next((one for one in pod.containers if one.name == name), ContainerUse(name))
 
 
-def may_still_ask(use: PodUse, resources: Collection[ResourceName], *, specs: Specs) -> bool:
+def may_still_request(use: PodUse, resources: Collection[ResourceName], *, specs: Specs) -> bool:
     spec = specs.pods.get(use.key)
-    if spec is None or not _belong_together(use, spec):
-        return any(can_ask(use, resource) for resource in resources)
-    return any(True for resource in resources for _ in _askers(use, spec, resource, None))
+    if spec is None or not _agrees_with_spec(use, spec):
+        return any(may_request(use, resource) for resource in resources)
+    return any(True for resource in resources for _ in _matches(use, spec, resource, None))
 
 
 def may_hold_unlisted(use: PodUse, resource: ResourceName, *, besides: Ids, specs: Specs) -> bool:
     """Return whether the pod requests more devices than its List entry and ``besides`` account for."""
     spec = specs.pods.get(use.key)
-    if spec is None or not _belong_together(use, spec):
+    if spec is None or not _agrees_with_spec(use, spec):
         return True
     listed = ids_by_resource(block for container in use.containers for block in container.devices)
     return spec.effective_limits.get(resource, 0) > len(besides.union(listed.get(resource, ())))
 
 
-def _belong_together(use: PodUse, spec: Pod) -> bool:
+def _agrees_with_spec(use: PodUse, spec: Pod) -> bool:
     return {one.name for one in use.containers} <= {one.name for one in spec.in_order}
 
 
-def _askers(use: PodUse, spec: Pod, resource: ResourceName, size: int | None) -> Iterator[_Asker]:
+def _matches(use: PodUse, spec: Pod, resource: ResourceName, size: int | None) -> Iterator[_Match]:
     """Yield the containers that can have sent the request: none before one that holds something, none done.
 
     ``size`` is how many they request; ``None``: any number.
@@ -181,14 +189,14 @@ def _askers(use: PodUse, spec: Pod, resource: ResourceName, size: int | None) ->
     Init containers are not listed, so a done one cannot be distinguished from one to come.
     """
     listed = {one.name: one for one in use.containers}
-    last = last_touched(use)
-    touched = use.containers[last].name if last >= 0 else None
-    passed = touched is None
+    last = last_allocated_index(use)
+    last_name = use.containers[last].name if last >= 0 else None
+    is_reached = last_name is None
     for container in spec.in_order:
-        passed = passed or container.name == touched
-        asked = container.limits.get(resource, 0)
-        if not passed or not asked or size not in (None, asked):
+        is_reached = is_reached or container.name == last_name
+        requested = container.limits.get(resource, 0)
+        if not is_reached or not requested or size not in (None, requested):
             continue
-        holding = listed.get(container.name)
-        if holding is None or not (is_done(holding) or has_resource(holding, resource)):
-            yield _Asker(spec, container, holding)
+        entry = listed.get(container.name)
+        if entry is None or not (has_cpus_or_memory(entry) or has_resource(entry, resource)):
+            yield _Match(spec, container, entry)

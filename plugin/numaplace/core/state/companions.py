@@ -18,7 +18,7 @@ from numaplace.core.state.list_change import Entries
 REMEMBERED_CONTAINERS = 64
 """Containers remembered, newest last: a node's mix of workloads changes, and old ones should fade."""
 
-Request = tuple[tuple[ResourceName, int], ...]
+DeviceCounts = tuple[tuple[ResourceName, int], ...]
 """Device resources that one container holds, and how many of each, sorted by name."""
 
 
@@ -26,7 +26,7 @@ Request = tuple[tuple[ResourceName, int], ...]
 class CompanionLog:
     """The requests of the most recently admitted containers."""
 
-    requests: tuple[Request, ...] = ()
+    requests: tuple[DeviceCounts, ...] = ()
     _noted: frozenset[PodKey] = field(default=frozenset(), repr=False)
 
     def after_list(self, entries: Entries, complete: frozenset[PodKey]) -> CompanionLog:
@@ -34,7 +34,7 @@ class CompanionLog:
         if not new and len(complete) == len(self._noted):
             return self
         done = (one for key in sorted(new) for pod in entries[key] for one in pod.containers)
-        found = [request for one in done if (request := _request_of(one))]
+        found = [request for one in done if (request := _device_counts(one))]
         return CompanionLog((*self.requests, *found)[-REMEMBERED_CONTAINERS:], complete)
 
     def companions(self, resource: ResourceName, size: int) -> Mapping[ResourceName, int]:
@@ -44,21 +44,21 @@ class CompanionLog:
         """
         if max(map(len, self.requests), default=0) < 2:
             return {}
-        alike = {
+        similar = {
             request: count for request, count in Counter(self.requests).items() if (resource, size) in request
         }
         amounts: dict[ResourceName, Counter[int]] = {}
-        for request, count in alike.items():
+        for request, count in similar.items():
             for other, amount in request:
                 if other != resource:
                     amounts.setdefault(other, Counter())[amount] += count
         return {
             other: min(counts, key=lambda amount: (-counts[amount], amount))
             for other, counts in sorted(amounts.items())
-            if counts.total() * 2 > sum(alike.values())
+            if counts.total() * 2 > sum(similar.values())
         }
 
 
-def _request_of(container: ContainerUse) -> Request:
+def _device_counts(container: ContainerUse) -> DeviceCounts:
     held = ids_by_resource(container.devices)
     return tuple(sorted((resource, len(ids)) for resource, ids in held.items()))

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from numaplace.core.model.names import NO_IDS, PodKey
 from numaplace.core.model.pod import PodUid
 from numaplace.core.model.podresources import ContainerUse, PodUse
-from numaplace.core.state.admission import is_done
+from numaplace.core.state.admission import has_cpus_or_memory
 from numaplace.core.state.pod_objects import PodObjects
 from numaplace.core.state.pod_totals import contribution_of
 
@@ -40,7 +40,7 @@ class EndedPods:
     _objects: PodObjects = field(default_factory=PodObjects)
     _removed: frozenset[PodKey] = frozenset()
     _emptied: Mapping[PodKey, PodUse] = field(default_factory=dict)
-    _applied: frozenset[PodUid] = frozenset()
+    _applied_uids: frozenset[PodUid] = frozenset()
     """A report removes one entry only: it outlasts its pod while the API server is unreachable."""
 
     @property
@@ -54,19 +54,23 @@ class EndedPods:
     def after_list(self, pods: tuple[PodUse, ...], phases: Phases) -> EndedPods:
         objects = self._objects.then(pods)
         before = {pod.key: pod for pod in objects.gone}
-        shrunk = {pod.key: pod for pod in objects.came if pod.key in before and _within(pod, before[pod.key])}
+        shrunk = {
+            pod.key: pod
+            for pod in objects.came
+            if pod.key in before and _has_nothing_new(pod, before[pod.key])
+        }
         grown = [pod for pod in objects.came if pod.key not in shrunk]
         replaced = {pod.key for pod in grown} | (before.keys() - shrunk.keys())
 
         # An admission has released the resources of all ended pods: an entry that still has some is active.
-        admitted = any(is_done(container) for pod in grown for container in pod.containers)
+        admitted = any(has_cpus_or_memory(container) for pod in grown for container in pod.containers)
         emptied = {} if admitted else {key: pod for key, pod in self._emptied.items() if key not in replaced}
         for key, pod in shrunk.items():
             if _has_devices(before[key]) and not _has_devices(pod) and pod.holds_resources:
                 emptied[key] = PodUse(*key, tuple(ContainerUse(one.name) for one in pod.containers))
 
         removed = {key for key in self._removed - replaced if key not in phases.active}
-        applied = self._applied.intersection(phases.ended.values())
+        applied = self._applied_uids.intersection(phases.ended.values())
         if len(applied) < len(phases.ended):
             reported = {pod.key for pod in pods} & phases.ended.keys()
             removed.update(key for key in reported if phases.ended[key] not in applied)
@@ -78,7 +82,7 @@ def _has_devices(pod: PodUse) -> bool:
     return any(container.devices for container in pod.containers)
 
 
-def _within(pod: PodUse, before: PodUse) -> bool:
+def _has_nothing_new(pod: PodUse, before: PodUse) -> bool:
     if _has_devices(pod) and not _has_devices(before):
         return False  # The usual case, in each decision: the previous pod has been admitted.
     now, then = contribution_of(pod), contribution_of(before)

@@ -77,11 +77,11 @@ def teams_of(pod: PodUse, kinds: Kinds) -> list[Team]:
 def gpu_nics(snapshot: Snapshot, located: LocatedResources) -> list[GpuNics]:
     """Return the counts of each team. Devices without a PCI path are left out."""
     machine, kinds = _Machine(snapshot.topology, located), kinds_of(located)
-    teams = [_Holding(pod, team, machine) for pod in snapshot.pods for team in teams_of(pod, kinds)]
+    teams = [_TeamDevices(pod, team, machine) for pod in snapshot.pods for team in teams_of(pod, kinds)]
     judged = [team for team in teams if team.gpus]
     # A port's users can belong to several pods, so all teams are paired before any is counted.
     users: dict[Port, set[Port]] = defaultdict(set)
-    pairs = [list(_spread(dict(team.usable), team.gpus, users)) for team in judged]
+    pairs = [list(_assign_ports(dict(team.usable), team.gpus, users)) for team in judged]
     busy = {port for team in judged for ports in team.usable.values() for port in ports}
     return [
         GpuNics(
@@ -96,7 +96,7 @@ def gpu_nics(snapshot: Snapshot, located: LocatedResources) -> list[GpuNics]:
     ]
 
 
-class _Holding:
+class _TeamDevices:
     """A team's devices. By GPU, ``near`` has the machine's near ports, and ``usable`` the team's among them.
 
     ``gpus`` is the number of GPUs that can have a NIC of their own, so a pod with 8 GPUs and 2 VFs has 2.
@@ -116,7 +116,7 @@ class _Holding:
         self.far_nics = sum(machine.far_nics(name, held[name], gpus=self.near.keys()) for name in nics)
 
 
-def _spread(
+def _assign_ports(
     left: dict[Port, set[Port]], count: int, users: dict[Port, set[Port]]
 ) -> Iterator[tuple[Port, Port]]:
     """Move at most ``count`` GPUs from ``left`` to the ``users`` of their least used port, and yield both.
@@ -134,7 +134,9 @@ class _Machine:
     """The ports with a PCI path. ``rails`` are the resources of one card each that are nearest to a GPU."""
 
     def __init__(self, topology: NumaTopology, located: LocatedResources) -> None:
-        ports = {name: {p for p in there.ports if p.site[Level.CARD]} for name, there in located.items()}
+        ports = {
+            name: {p for p in resource.ports if p.site[Level.CARD]} for name, resource in located.items()
+        }
         self._topology, self._nearest = topology, cache(self._find_nearest)
         self._located = located
         self.gpus = {port for name in ports if located[name].kind is DeviceKind.GPU for port in ports[name]}

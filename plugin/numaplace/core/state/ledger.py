@@ -64,25 +64,27 @@ class GrantLedger:
 
     latest: Grant | None = None
     previous: Grant | None = None
-    _answer: Grant | None = None
+    _preference: Grant | None = None
     _grants: InFlight = field(default_factory=dict)
     _freed: Mapping[ResourceName, Mapping[DeviceId, float]] = field(default_factory=dict)
 
-    def answered(
+    def preferred(
         self,
         resource: ResourceName,
         ids: Iterable[DeviceId],
         *,
-        asked_at_seconds: float,
+        called_at_seconds: float,
         pod: PodKey | None,
         may_reuse: bool = False,
     ) -> GrantLedger:
-        answer = Grant(resource, frozenset(ids), asked_at_seconds, pod, asked_at_seconds, may_reuse=may_reuse)
-        return replace(self, _answer=answer)
+        preference = Grant(
+            resource, frozenset(ids), called_at_seconds, pod, called_at_seconds, may_reuse=may_reuse
+        )
+        return replace(self, _preference=preference)
 
-    def unanswered(self) -> GrantLedger:
+    def without_preference(self) -> GrantLedger:
         """Forget the preference: the next Allocate may be another kubelet's."""
-        return replace(self, _answer=None)
+        return replace(self, _preference=None)
 
     def granted(
         self,
@@ -93,14 +95,14 @@ class GrantLedger:
         admitted: frozenset[PodKey] = frozenset(),
     ) -> GrantLedger:
         """Note that we answered Allocate with these ids. An older grant of one of them is superseded."""
-        grant, answer = (
+        grant, preference = (
             Grant(resource, frozenset(ids), now_seconds, None, now_seconds, admitted),
-            self._answer,
+            self._preference,
         )
         if not grant.ids:
-            return self.unanswered()
-        if answer is not None and (answer.resource, answer.ids) == (resource, grant.ids):
-            grant = replace(answer, at_seconds=now_seconds, admitted=admitted)
+            return self.without_preference()
+        if preference is not None and (preference.resource, preference.ids) == (resource, grant.ids):
+            grant = replace(preference, at_seconds=now_seconds, admitted=admitted)
         elif pod := self._reusing_pod(grant):
             grant = replace(grant, pod=pod, may_reuse=True)
         return GrantLedger(
@@ -110,7 +112,7 @@ class GrantLedger:
                 **self._grants,
                 resource: {**self._grants.get(resource, {}), **dict.fromkeys(grant.ids, grant)},
             },
-            _freed=_unfreed(self._freed, resource, grant.ids),
+            _freed=_without_freed_times(self._freed, resource, grant.ids),
         )
 
     def _reusing_pod(self, grant: Grant) -> PodKey | None:
@@ -154,12 +156,12 @@ class GrantLedger:
         grants = _still_in_flight(self._grants, change)
         if not change.pods and grants == self._grants:
             return self
-        freed, busy = self._freed, _busy(change.devices.held, grants)
+        freed, allocated = self._freed, _allocated_ids(change.devices.held, grants)
         for resource, ids in change.devices.added.items():
-            freed = _unfreed(freed, resource, ids)
-        for resource, ids in _busy(change.devices.removed, self._grants).items():
-            free = ids - busy.get(resource, NO_IDS)
-            freed = _now_freed(freed, resource, free, now_seconds=now_seconds)
+            freed = _without_freed_times(freed, resource, ids)
+        for resource, ids in _allocated_ids(change.devices.removed, self._grants).items():
+            free = ids - allocated.get(resource, NO_IDS)
+            freed = _with_freed_times(freed, resource, free, now_seconds=now_seconds)
         return replace(self, _grants=grants, _freed=freed)
 
     def pod_lost(self) -> GrantLedger:
@@ -176,7 +178,8 @@ class GrantLedger:
             grant.pod
             for held in self._grants.values()
             for grant in held.values()
-            if grant.pod == _LOST_POD or (grant.at_seconds <= change.taken_at_seconds and not change.another)
+            if grant.pod == _LOST_POD
+            or (grant.at_seconds <= change.taken_at_seconds and not change.is_after_restart)
         }
         gone = {pod for pod in pods if pod is not None and pod not in change.entries}
         found = {
@@ -194,14 +197,14 @@ class GrantLedger:
         """
         held = self._grants.get(resource, {})
         stale = (ids & listed.get(resource, NO_IDS)) | ids.intersection(held)
-        freed = _now_freed(self._freed, resource, stale, now_seconds=now_seconds)
+        freed = _with_freed_times(self._freed, resource, stale, now_seconds=now_seconds)
         if not stale.isdisjoint(held):
             left = {key: grant for key, grant in held.items() if key not in stale}
-            return replace(self, _grants=_with(self._grants, resource, left), _freed=freed)
+            return replace(self, _grants=_with_resource(self._grants, resource, left), _freed=freed)
         return self if freed is self._freed else replace(self, _freed=freed)
 
     def in_flight(self) -> IdsByResource:
-        return _busy({}, self._grants)
+        return _allocated_ids({}, self._grants)
 
     def in_flight_of(self, pod: PodKey) -> IdsByResource:
         """Return the pod's probable devices that no List shows: init containers', and the latest grants."""
@@ -221,14 +224,14 @@ def _expired(grant: Grant, now_seconds: float) -> bool:
     return now_seconds - grant.at_seconds > GRANT_GRACE_SECONDS
 
 
-def _busy(listed: IdsByResource, grants: InFlight) -> dict[ResourceName, Ids]:
+def _allocated_ids(listed: IdsByResource, grants: InFlight) -> dict[ResourceName, Ids]:
     found = dict(listed)
     for resource, held in grants.items():
         found[resource] = found.get(resource, NO_IDS).union(held)
     return found
 
 
-def _with(grants: InFlight, resource: ResourceName, held: Mapping[DeviceId, Grant]) -> InFlight:
+def _with_resource(grants: InFlight, resource: ResourceName, held: Mapping[DeviceId, Grant]) -> InFlight:
     others = {name: one for name, one in grants.items() if name != resource}
     return {**others, resource: held} if held else others
 
@@ -237,28 +240,30 @@ def _still_in_flight(grants: InFlight, change: ListChange) -> InFlight:
     def lasts(key: DeviceId, grant: Grant) -> bool:
         if grant.at_seconds > change.taken_at_seconds:
             return True
-        judged = grant.pod is not None or change.another or _expired(grant, change.taken_at_seconds)
+        may_expire = (
+            grant.pod is not None or change.is_after_restart or _expired(grant, change.taken_at_seconds)
+        )
         shown = key in change.devices.held.get(grant.resource, NO_IDS)
-        return not shown and not (judged and grant.pod not in change.entries)
+        return not shown and not (may_expire and grant.pod not in change.entries)
 
     for resource, held in grants.items():
         left = {key: grant for key, grant in held.items() if lasts(key, grant)}
         if len(left) < len(held):
-            grants = _with(grants, resource, left)
+            grants = _with_resource(grants, resource, left)
     return grants
 
 
 Freed = Mapping[ResourceName, Mapping[DeviceId, float]]
 
 
-def _unfreed(freed: Freed, resource: ResourceName, ids: Ids) -> Freed:
+def _without_freed_times(freed: Freed, resource: ResourceName, ids: Ids) -> Freed:
     times = freed.get(resource, {})
     if times.keys().isdisjoint(ids):
         return freed
     return {**freed, resource: {key: at for key, at in times.items() if key not in ids}}
 
 
-def _now_freed(freed: Freed, resource: ResourceName, ids: Ids, *, now_seconds: float) -> Freed:
+def _with_freed_times(freed: Freed, resource: ResourceName, ids: Ids, *, now_seconds: float) -> Freed:
     """Give ids a time, unless they have one: a finished pod may be listed long after its devices are free."""
     times = freed.get(resource, {})
     new = ids.difference(times)

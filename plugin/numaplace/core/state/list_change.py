@@ -58,8 +58,8 @@ class ListChange:
     entries: Entries = field(default_factory=dict, repr=False)
     pods: PodChanges = PodChanges()
     devices: DeviceChanges = field(default_factory=DeviceChanges)
-    final: bool = False
-    another: bool = False
+    is_before_restart: bool = False
+    is_after_restart: bool = False
     _objects: PodObjects = field(default_factory=PodObjects, repr=False, compare=False)
 
     @property
@@ -67,15 +67,15 @@ class ListChange:
         return float("-inf") if self.observation is None else self.observation.taken_at_seconds
 
     def then(self, observation: Observation, *, cache: ContributionCache | None = None) -> ListChange:
-        if self.final:
-            return self._then_another(observation, cache)
+        if self.is_before_restart:
+            return self._then_after_restart(observation, cache)
         if self.observation is not None and observation.pods is self.observation.pods:
             return replace(
                 self,
                 observation=observation,
                 pods=PodChanges(),
                 devices=DeviceChanges(self.devices.held),
-                another=False,
+                is_after_restart=False,
             )
         objects = self._objects.then(observation.pods)
         if objects.before and objects.distinct and self._objects.distinct:
@@ -92,14 +92,14 @@ class ListChange:
             _objects=objects,
         )
 
-    def _then_another(self, observation: Observation, cache: ContributionCache | None) -> ListChange:
+    def _then_after_restart(self, observation: Observation, cache: ContributionCache | None) -> ListChange:
         change = ListChange().then(observation, cache=cache)
         gone = frozenset(self.entries.keys() - change.entries.keys())
         return replace(
             change,
             pods=replace(change.pods, gone=gone),
             devices=_device_changes(self.devices.held, change.devices.held),
-            another=True,
+            is_after_restart=True,
         )
 
 

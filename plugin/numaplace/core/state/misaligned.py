@@ -45,17 +45,19 @@ def misaligned_containers(snapshot: Snapshot, kinds: Kinds) -> Iterator[Misalign
 def misaligned_in(pod: PodUse, snapshot: Snapshot, *, kinds: Kinds) -> Iterator[Misaligned]:
     """Yield the split containers of one pod."""
     for container in pod.containers:
-        if not (needed := _needed(snapshot, container)):
+        if not (needed := _sufficient_width(snapshot, container)):
             continue
         team = next((team for team in teams_of(pod, kinds) if container in team), None)
         if team and _nics_follow(snapshot, team, container, kinds=kinds):
-            rest = (one for one in container.devices if kind_of(one.resource, kinds) is not DeviceKind.NIC)
-            if not _needed(snapshot, replace(container, devices=tuple(rest))):
+            without_nics = (
+                one for one in container.devices if kind_of(one.resource, kinds) is not DeviceKind.NIC
+            )
+            if not _sufficient_width(snapshot, replace(container, devices=tuple(without_nics))):
                 continue
         yield Misaligned(pod, container, _least_mask(snapshot, container), needed)
 
 
-def _needed(snapshot: Snapshot, container: ContainerUse) -> int:
+def _sufficient_width(snapshot: Snapshot, container: ContainerUse) -> int:
     if width(snapshot.container_mask(container)) < 2:
         return 0
     amounts = amounts_with_topology(snapshot, container)

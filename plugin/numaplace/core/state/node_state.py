@@ -16,13 +16,13 @@ from numaplace.core.model.observation import Observation
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, ids_by_resource
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.state.admission import UnderAdmission, holding_container
+from numaplace.core.state.admission import UnderAdmission, partly_allocated_container
 from numaplace.core.state.attribution import (
     Attribution,
     Specs,
     attribute,
     attributed_container,
-    may_still_ask,
+    may_still_request,
 )
 from numaplace.core.state.claims import Claims
 from numaplace.core.state.ledger import Grant, GrantLedger
@@ -104,7 +104,7 @@ class NodeState:
         )
 
     def _unasked_after(self, change: ListChange) -> Mapping[ResourceName, int]:
-        if self.listed.observation is None or change.another:
+        if self.listed.observation is None or change.is_after_restart:
             return {}
         granted = self.ledger.in_flight()
         more = {
@@ -131,17 +131,17 @@ class NodeState:
     def with_places(self, found: LocatedResources) -> NodeState:
         """Note what the host shows about resources. It does not show their bridges."""
         located = dict(self.located)
-        for name, there in found.items():
-            located[name] = replace(there, bridges=located.get(name, there).bridges)
+        for name, new in found.items():
+            located[name] = replace(new, bridges=located.get(name, new).bridges)
         return replace(self, located=located)
 
     def with_bridges(
         self, resource: ResourceName, gpus: Collection[DeviceId], sets: Collection[Ids]
     ) -> NodeState:
         """Note the NVLink bridges among these GPUs. They outlast a restart of the plugin."""
-        if (there := self.located.get(resource)) is None:
+        if (before := self.located.get(resource)) is None:
             return self
-        linked = replace(there, bridges=there.bridges.learned(gpus, sets))
+        linked = replace(before, bridges=before.bridges.learned(gpus, sets))
         return replace(self, located={**self.located, resource: linked})
 
     def with_claims(self, claims: Claims) -> NodeState:
@@ -151,13 +151,13 @@ class NodeState:
             located |= {name: locate(name, devices.values()) for name, devices in claims.devices.items()}
         return replace(self, claims=claims, located=located)
 
-    def answered(
+    def preferred(
         self,
         resource: ResourceName,
         ids: Sequence[DeviceId],
         *,
         attribution: Attribution | None,
-        asked_at_seconds: float,
+        called_at_seconds: float,
         now_seconds: float,
     ) -> NodeState:
         logs = self.logs
@@ -168,8 +168,8 @@ class NodeState:
             logs = replace(logs, admission=admission)
         pod, spec = (attribution.pod_key, attribution.pod) if attribution else (None, None)
         may_reuse = bool(spec and spec.init_containers)
-        ledger = self.ledger.answered(
-            resource, ids, asked_at_seconds=asked_at_seconds, pod=pod, may_reuse=may_reuse
+        ledger = self.ledger.preferred(
+            resource, ids, called_at_seconds=called_at_seconds, pod=pod, may_reuse=may_reuse
         )
         return replace(self, ledger=ledger, logs=logs)
 
@@ -196,11 +196,15 @@ class NodeState:
 
     def kubelet_lost(self, *, now_seconds: float) -> NodeState:
         announced = self.logs.announced.forgotten(now_seconds=now_seconds)
-        return replace(self, ledger=self.ledger.unanswered(), logs=replace(self.logs, announced=announced))
+        return replace(
+            self, ledger=self.ledger.without_preference(), logs=replace(self.logs, announced=announced)
+        )
 
     def kubelet_restarted(self, *, now_seconds: float) -> NodeState:
         lost = self.kubelet_lost(now_seconds=now_seconds)
-        return replace(lost, listed=replace(self.listed, final=True), logs=lost.logs.of_another_kubelet())
+        return replace(
+            lost, listed=replace(self.listed, is_before_restart=True), logs=lost.logs.after_kubelet_restart()
+        )
 
     def _changed(self, **changes: Any) -> NodeState:
         return replace(self, **changes, version=self.version + 1, _memo=_Memo(self._memo.contributions))
@@ -235,7 +239,7 @@ class NodeState:
 
     def open_until(self, resources: Collection[ResourceName], *, specs: Specs) -> float | None:
         return self.logs.stability.open_until(
-            self.listed, may_ask=lambda pod: may_still_ask(pod, resources, specs=specs)
+            self.listed, may_request=lambda pod: may_still_request(pod, resources, specs=specs)
         )
 
     def coming(self, specs: Specs) -> tuple[Pod, ...]:
@@ -297,17 +301,17 @@ class NodeState:
         return None if snapshot is None else snapshot.in_use(resource)
 
     def candidates(self, resource: ResourceName) -> Collection[PodKey]:
-        return self._asking(resource, self.ledger.latest).candidates
+        return self._under_admission(resource, self.ledger.latest).candidates
 
     def attribute_preference(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
         """Return the pod and container of a GetPreferredAllocation call, as far as they can be inferred.
 
         The latest List must have been sent after the call began. An older one may lack the pod.
         """
-        admission = self._asking(resource, self.ledger.latest)
+        admission = self._under_admission(resource, self.ledger.latest)
         attribution = attribute(admission, resource, size, specs=specs, is_preference=True)
         claimed = self._claimed_by(attribution)
-        return attribution.holding(claimed) if claimed else attribution
+        return attribution.with_claimed(claimed) if claimed else attribution
 
     def requester(
         self, resource: ResourceName, size: int, *, attribution: Attribution | None, snapshot: Snapshot | None
@@ -339,14 +343,14 @@ class NodeState:
         """Return the container's entry in the List, with its claimed devices; ``None`` if it is not known."""
         container = attributed_container(attribution)
         if container is None:
-            container = holding_container(attribution.admission, resource, latest=self.ledger.latest)
+            container = partly_allocated_container(attribution.admission, resource, latest=self.ledger.latest)
         if claimed := self._claimed_by(attribution):
-            container = container or ContainerUse(attribution.likely)
+            container = container or ContainerUse(attribution.likely_container)
             return replace(container, devices=(*container.devices, *claimed))
         return container
 
     def _claimed_by(self, attribution: Attribution) -> tuple[DeviceBlock, ...]:
-        return self.claims.of(attribution.pod.key, attribution.likely) if attribution.pod else ()
+        return self.claims.of(attribution.pod.key, attribution.likely_container) if attribution.pod else ()
 
     def _guess_pending(
         self, resource: ResourceName, size: int, *, allocated: Collection[ResourceName]
@@ -357,9 +361,9 @@ class NodeState:
 
     def granted_to(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
         """Return who requested what was just granted, by a List that was sent during the call to us."""
-        return attribute(self._asking(resource, self.ledger.previous), resource, size, specs=specs)
+        return attribute(self._under_admission(resource, self.ledger.previous), resource, size, specs=specs)
 
-    def _asking(self, resource: ResourceName, latest: Grant | None) -> UnderAdmission:
+    def _under_admission(self, resource: ResourceName, latest: Grant | None) -> UnderAdmission:
         return self.logs.admission.admission_for(self.listed.entries, resource, latest=latest)
 
 

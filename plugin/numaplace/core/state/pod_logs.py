@@ -28,11 +28,11 @@ class PodLogs:
             admission,
             self.stability.after_list(change, admission.complete),
             self.companions.after_list(change.entries, admission.complete),
-            self.unlisted if change.another else self.unlisted.after_list(change.devices),
+            self.unlisted if change.is_after_restart else self.unlisted.after_list(change.devices),
             self.announced.after_list(change),
         )
 
-    def of_another_kubelet(self) -> PodLogs:
+    def after_kubelet_restart(self) -> PodLogs:
         """Forget what is true for one kubelet only: who is done with admission, and what it has listed."""
-        unlisted = self.unlisted.of_another_kubelet()
+        unlisted = self.unlisted.after_kubelet_restart()
         return replace(self, admission=AdmissionLog(), stability=StabilityLog(), unlisted=unlisted)

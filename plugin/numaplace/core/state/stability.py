@@ -39,7 +39,7 @@ class StabilityLog:
             key for key, since in self._since.items() if taken_at_seconds - since < QUIET_SECONDS
         )
 
-    def open_until(self, change: ListChange, *, may_ask: Callable[[PodUse], bool]) -> float | None:
+    def open_until(self, change: ListChange, *, may_request: Callable[[PodUse], bool]) -> float | None:
         """Return until when a pod may be under admission that can request more; ``None``: there is none.
 
         A vendor's plugin may take its time over a container whose NUMA node is chosen already.
@@ -48,6 +48,6 @@ class StabilityLog:
         ends = [
             since + GRANT_GRACE_SECONDS
             for key, since in self._since.items()
-            if now - since < GRANT_GRACE_SECONDS and any(map(may_ask, change.entries[key]))
+            if now - since < GRANT_GRACE_SECONDS and any(map(may_request, change.entries[key]))
         ]
         return max(ends, default=None)

@@ -21,7 +21,7 @@ from numaplace.core.state.list_change import ListChange
 def narrowed(ledger: GrantLedger, change: ListChange, specs: Callable[[], Specs]) -> GrantLedger:
     """Return the ledger with the suspects of this List. A restarted kubelet may not list all pods yet."""
     grants = ledger.unexplained(change)
-    if not grants or change.another:
+    if not grants or change.is_after_restart:
         return ledger
     known = specs()
     return ledger.with_suspects(

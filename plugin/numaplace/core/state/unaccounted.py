@@ -39,17 +39,17 @@ def _has_all(use: PodUse, spec: Pod, allocatable: Allocatable) -> bool:
     for container in spec.in_order:
         if container.kind is ContainerKind.INIT:
             continue
-        has = listed.get(container.name, ContainerUse(container.name))
-        ids = ids_by_resource(has.devices)
+        entry = listed.get(container.name, ContainerUse(container.name))
+        ids = ids_by_resource(entry.devices)
         if any(
             len(ids.get(name, ())) < amount
             for name, amount in container.limits.items()
             if is_extended_resource(name) and name in devices
         ):
             return False
-        if allocatable.cpus and len(has.cpus | use.cpus) < exclusive_cpus(spec, container):
+        if allocatable.cpus and len(entry.cpus | use.cpus) < exclusive_cpus(spec, container):
             return False
         wants_memory = spec.qos is QosClass.GUARANTEED and any(map(is_memory, container.requests))
-        if allocatable.memory and wants_memory and not (has.memory or use.memory):
+        if allocatable.memory and wants_memory and not (entry.memory or use.memory):
             return False
     return True

@@ -36,7 +36,7 @@ class UnlistedLog:
         }
         return UnlistedLog(found or {}, ended)
 
-    def of_another_kubelet(self) -> UnlistedLog:
+    def after_kubelet_restart(self) -> UnlistedLog:
         return UnlistedLog(self._written)
 
     def after_list(self, devices: DeviceChanges) -> UnlistedLog:

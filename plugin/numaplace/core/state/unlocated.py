@@ -14,19 +14,27 @@ def without_numa_node(located: LocatedResources, topology: NumaTopology) -> list
     """Return the resources with GPUs or NICs that lack a NUMA node, and so never count as split."""
     if len(topology.nodes) < 2:
         return []
-    return [name for name, there in _cards(located) if not all(port.mask for port in there.ports)]
+    return [
+        name for name, resource in _gpus_and_nics(located) if not all(port.mask for port in resource.ports)
+    ]
 
 
 def without_pci_path(located: LocatedResources) -> list[ResourceName]:
     """Return the resources with devices that lack a PCI path, if the node has both GPUs and NICs."""
-    cards = dict(_cards(located))
-    if len({there.kind for there in cards.values()}) < 2:
+    cards = dict(_gpus_and_nics(located))
+    if len({resource.kind for resource in cards.values()}) < 2:
         return []
-    return [name for name, there in cards.items() if not all(port.site[Level.CARD] for port in there.ports)]
+    return [
+        name for name, resource in cards.items() if not all(port.site[Level.CARD] for port in resource.ports)
+    ]
 
 
-def _cards(located: LocatedResources) -> Iterator[tuple[ResourceName, Located]]:
+def _gpus_and_nics(located: LocatedResources) -> Iterator[tuple[ResourceName, Located]]:
     """Yield the resources whose devices are particular GPUs or NICs."""
-    for name, there in sorted(located.items()):
-        if there.ports and there.kind is not DeviceKind.OTHER and there.sharing.unit is not Unit.TICKET:
-            yield name, there
+    for name, resource in sorted(located.items()):
+        if (
+            resource.ports
+            and resource.kind is not DeviceKind.OTHER
+            and resource.sharing.unit is not Unit.TICKET
+        ):
+            yield name, resource

@@ -44,12 +44,12 @@ def zones_of(view: NodeView) -> Zones:
         for resource, state in snapshot.device_states.items()
     }
     found: dict[int, dict[ResourceName, ZoneAmount]] = {}
-    for node, there in machine.items():
+    for node, physical in machine.items():
         zone = found[node] = {}
         for resource in +total:
             usage = snapshot.usage(resource, 1 << node)
             if resource in snapshot.tallies:
-                capacity = max(there.get(resource, 0), usage.allocatable)
+                capacity = max(physical.get(resource, 0), usage.allocatable)
                 zone[resource] = ZoneAmount(capacity, usage.allocatable, usage.free)
             else:
                 zone[resource] = ZoneAmount(total[resource], total[resource], total[resource])

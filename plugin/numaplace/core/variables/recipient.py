@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from numaplace.core.model.names import PodKey, ResourceName
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import DeviceBlock, PodUse
-from numaplace.core.state.admission import last_touched
+from numaplace.core.state.admission import last_allocated_index
 from numaplace.core.state.list_change import Entries
 
 Unlisted = Mapping[tuple[str, str], Sequence[DeviceBlock]]
@@ -70,7 +70,7 @@ def _remaining(pod: Pod, use: PodUse, unlisted: Unlisted) -> Iterator[Recipient]
     if not listed.keys() <= set(names):
         # The spec belongs to another pod with the same name.
         return
-    last = last_touched(use)
+    last = last_allocated_index(use)
     start = names.index(use.containers[last].name) if last >= 0 else 0
     for container in pod.in_order[start:]:
         if container.name in listed:

@@ -11,7 +11,7 @@ from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.options import PolicyName
 
 
-def where_cpus_will_be(kubelet: KubeletModel, pod: Pod, container: str, *, snapshot: Snapshot) -> int:
+def predicted_cpu_mask(kubelet: KubeletModel, pod: Pod, container: str, *, snapshot: Snapshot) -> int:
     """Return the mask of NUMA nodes, 0 if not known: the pod, the kubelet's configuration, its CPUs' state.
 
     Under another Topology Manager policy than ``none`` the CPUs follow its affinity, and so do the offered

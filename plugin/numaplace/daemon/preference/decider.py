@@ -19,7 +19,7 @@ from operator import and_
 from time import thread_time
 from typing import Protocol
 
-from numaplace.adapters.kubelet.plugin.preference import complaint_about_answer, fallback
+from numaplace.adapters.kubelet.plugin.preference import fallback, response_problem
 from numaplace.adapters.kubelet.podresources.poller import LIVE_SHARE, Poller
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.mask import union_of, width
@@ -36,9 +36,9 @@ from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.state.attribution import Attribution, Specs
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.preference.cpus import where_cpus_will_be
+from numaplace.daemon.preference.cpus import predicted_cpu_mask
 from numaplace.daemon.preference.decision_line import decision_line
-from numaplace.daemon.preference.request import Call, Choose, PreferredRequest, Served
+from numaplace.daemon.preference.request import CallStart, Choose, IncomingCall, Served
 from numaplace.metrics.labels import Alignment, FallbackReason
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.deadline import Deadline, Interrupt
@@ -171,82 +171,88 @@ class Decider:
         else:
             self._served[resource] = served
 
-    def begin(self, resource: ResourceName, *, needs_list: bool = True) -> Call:
+    def begin(self, resource: ResourceName, *, needs_list: bool = True) -> CallStart:
         """Ask the kubelet for its state: a call has begun, whose request may not be here yet."""
         if not (self._live_list and needs_list):
-            return Call(self._clock(), None)
-        call = Call(self._clock(), self._poller.begin_live())
+            return CallStart(self._clock(), None)
+        start = CallStart(self._clock(), self._poller.begin_live())
         if not self._same_pod_continues(resource):
             # List goes first: its answer is read while the kubelet makes the other one, which is much longer.
             self._pods.expect()
-        return call
+        return start
 
-    async def decide(self, ask: PreferredRequest) -> tuple[DeviceId, ...]:
+    async def decide(self, call: IncomingCall) -> tuple[DeviceId, ...]:
         """Return ``size`` of the offered ids, and count and log why; raises only ``PodRefusedError``."""
         with Stopwatch() as stopwatch:
-            ids = await self._decide_or_fall_back(ask)
+            ids = await self._decide_or_fall_back(call)
         if stopwatch.starved_seconds > STARVED_SECONDS:
-            self._metrics.starved(ask.resource)
+            self._metrics.starved(call.resource)
         return ids
 
-    async def _decide_or_fall_back(self, ask: PreferredRequest) -> tuple[DeviceId, ...]:
+    async def _decide_or_fall_back(self, call: IncomingCall) -> tuple[DeviceId, ...]:
         started = self._clock()
         try:
-            decision = await self._decide(ask)
+            decision = await self._decide(call)
         except PodRefusedError as refused:
-            self._log.warning("a pod is refused", resource=ask.resource, why=str(refused))
+            self._log.warning("a pod is refused", resource=call.resource, why=str(refused))
             raise
         except Exception as exc:  # noqa: BLE001 - an error here would fail the pod
             late = isinstance(exc, TimeoutError)
             self._metrics.fell_back(
-                ask.resource,
-                strategy=ask.served.facts.settings.options.strategy,
+                call.resource,
+                strategy=call.served.facts.settings.options.strategy,
                 reason=FallbackReason.DEADLINE if late else FallbackReason.ERROR,
                 duration_seconds=self._clock() - started,
             )
             self._log.error(
-                "decision failed", exc=exc, resource=ask.resource, size=ask.size, offered=len(ask.available)
+                "decision failed",
+                exc=exc,
+                resource=call.resource,
+                size=call.size,
+                offered=len(call.available),
             )
-            ids = await self._fallback(ask)
-            self._answered(ask, ids, None)
+            ids = await self._fallback(call)
+            self._record_preference(call, ids, None)
             return ids
         # The reply leaves first: the kubelet admits nothing while it waits. Its next call comes after that.
         duration_seconds = self._clock() - started
-        asyncio.get_running_loop().call_soon(partial(self._note, ask, decision, duration_seconds))
+        asyncio.get_running_loop().call_soon(partial(self._record_decision, call, decision, duration_seconds))
         return decision.placement.ids
 
-    async def _decide(self, ask: PreferredRequest) -> _Decision:
-        facts = ask.served.facts
-        offered = ask.available.difference(ask.must_include) if ask.must_include else ask.available
+    async def _decide(self, call: IncomingCall) -> _Decision:
+        facts = call.served.facts
+        available = call.available.difference(call.must_include) if call.must_include else call.available
         topology = self._node_state.now.topology
         deadline_seconds = facts.settings.deadline_seconds
         # The pod is identified even if it takes all offered devices, because its other devices follow those.
         async with patient_timeout(deadline_seconds) as waited:
             # While the List is on its way.
-            fitting = fitting_masks(offered, ask.must_include, ask.size, index=facts.index, topology=topology)
-            degraded = await self._refresh(ask, deadline_seconds)
-            fresh = degraded is None and ask.call.listed is not None
-            specs = await self._specs(ask, waited, deadline_seconds) if fresh else self._pods.specs
-            await self._classified(seconds=deadline_seconds * LIVE_SHARE - waited.seconds)
+            fitting = fitting_masks(
+                available, call.must_include, call.size, index=facts.index, topology=topology
+            )
+            degraded = await self._wait_for_list(call, deadline_seconds)
+            fresh = degraded is None and call.start.live_list is not None
+            specs = await self._wait_for_specs(call, waited, deadline_seconds) if fresh else self._pods.specs
+            await self._wait_for_classification(seconds=deadline_seconds * LIVE_SHARE - waited.seconds)
             plan_seconds = deadline_seconds * PLAN_SHARE - waited.seconds
-        state = self._node_state.offered(ask.resource, offered)
-        snapshot, attribution = state.snapshot(offered={ask.resource: offered}), None
+        state = self._node_state.offered(call.resource, available)
+        snapshot, attribution = state.snapshot(offered={call.resource: available}), None
         if fresh and snapshot is not None:
             snapshot = state.claims.counted_in(snapshot)
-            attribution = state.attribute_preference(ask.resource, ask.size, specs=specs)
-        requester = state.requester(ask.resource, ask.size, attribution=attribution, snapshot=snapshot)
+            attribution = state.attribute_preference(call.resource, call.size, specs=specs)
+        requester = state.requester(call.resource, call.size, attribution=attribution, snapshot=snapshot)
         pod = requester.pod
         upcoming = requester.pending.keys() | (
             pod.effective_limits.keys() if pod and len(pod.in_order) > 1 else ()
         )
         served = {name: self._served[name] for name in (upcoming & self._served.keys()) - state.elsewhere}
-        served[ask.resource] = ask.served
+        served[call.resource] = call.served
         resources = {name: other.facts for name, other in served.items()}
-        if resources[ask.resource].index is not facts.index:
+        if resources[call.resource].index is not facts.index:
             # The devices have changed meanwhile, but the offer and ``fitting`` are of the former ones.
-            resources[ask.resource] = facts
-        must_include = tuple(dict.fromkeys(ask.must_include))
-        request = DeviceRequest(ask.resource, offered, must_include, ask.size, requester, fitting=fitting)
+            resources[call.resource] = facts
+        must_include = tuple(dict.fromkeys(call.must_include))
+        request = DeviceRequest(call.resource, available, must_include, call.size, requester, fitting=fitting)
         request = self._with_cpus(request, facts.settings, snapshot, plan_seconds=plan_seconds)
         # The limit starts anew after each call to a vendor.
         search = _cpu_limit(facts.settings.deadline_seconds)
@@ -254,34 +260,34 @@ class Decider:
         steps = decide(request, node, self._advance)
         until = asyncio.get_running_loop().time() + VENDORS_SECONDS
         try:
-            call = next(steps)
+            vendor_call = next(steps)
             while True:
-                response = await _call_vendor(served[call.resource].choose, call, until=until)
+                response = await _call_vendor(served[vendor_call.resource].choose, vendor_call, until=until)
                 search.until_seconds = thread_time() + facts.settings.deadline_seconds
-                call = steps.send(response)
+                vendor_call = steps.send(response)
         except StopIteration as done:
             decided: Decided = done.value
         self._advance = decided.advance
         return _Decision(decided.placement, request, attribution, snapshot, degraded)
 
-    async def _fallback(self, ask: PreferredRequest) -> tuple[DeviceId, ...]:
+    async def _fallback(self, call: IncomingCall) -> tuple[DeviceId, ...]:
         """Return what the kubelet would get without numaplace: the vendor's choice, if there is one."""
-        available = fallback(ask.available, ask.must_include, len(ask.available) + len(ask.must_include))
-        call = PreferredCall(ask.resource, available, tuple(ask.must_include), ask.size)
+        available = fallback(call.available, call.must_include, len(call.available) + len(call.must_include))
+        vendor_call = PreferredCall(call.resource, available, tuple(call.must_include), call.size)
         until = asyncio.get_running_loop().time() + VENDORS_SECONDS
-        response = await _call_vendor(ask.served.choose, call, until=until)
+        response = await _call_vendor(call.served.choose, vendor_call, until=until)
         if response is None or isinstance(response, VendorChoice):
-            return available[: ask.size]
-        wrong = complaint_about_answer(
-            response, available=available, must_include=ask.must_include, size=ask.size
+            return available[: call.size]
+        problem = response_problem(
+            response, available=available, must_include=call.must_include, size=call.size
         )
-        return available[: ask.size] if wrong else tuple(response)
+        return available[: call.size] if problem else tuple(response)
 
-    def _answered(
-        self, ask: PreferredRequest, ids: Sequence[DeviceId], attribution: Attribution | None
+    def _record_preference(
+        self, call: IncomingCall, ids: Sequence[DeviceId], attribution: Attribution | None
     ) -> None:
-        self._node_state.answered(
-            ask.resource, ids, attribution=attribution, asked_at_seconds=ask.call.at_seconds
+        self._node_state.preferred(
+            call.resource, ids, attribution=attribution, called_at_seconds=call.start.at_seconds
         )
 
     def _same_pod_continues(self, resource: ResourceName) -> bool:
@@ -290,12 +296,12 @@ class Decider:
         spec = None if latest is None or latest.pod is None else self._pods.specs.pods.get(latest.pod)
         if latest is None or spec is None:
             return False
-        given = len(latest.ids) if latest.resource == resource else 0
-        return spec.effective_limits.get(resource, 0) > given
+        allocated = len(latest.ids) if latest.resource == resource else 0
+        return spec.effective_limits.get(resource, 0) > allocated
 
-    async def _specs(self, ask: PreferredRequest, waited: Stopwatch, deadline_seconds: float) -> Specs:
+    async def _wait_for_specs(self, call: IncomingCall, waited: Stopwatch, deadline_seconds: float) -> Specs:
         """Return the known specs; wait a moment for one that is missing, and for a new pod's claims."""
-        known, candidates = self._pods.specs.pods, self._node_state.now.candidates(ask.resource)
+        known, candidates = self._pods.specs.pods, self._node_state.now.candidates(call.resource)
         missing = [key for key in candidates if key not in known]
         if missing:
             await self._pods.arrived(
@@ -308,10 +314,10 @@ class Decider:
             await self._claims.arrived(candidates, timeout_seconds=left_seconds)
         return self._pods.specs
 
-    async def _classified(self, *, seconds: float) -> None:
+    async def _wait_for_classification(self, *, seconds: float) -> None:
         """Wait a moment if a plugin has just registered. Its vGPUs would look like whole GPUs to pack."""
         located = self._node_state.now.located.values()
-        if self._classifier and any(there.ports and not there.is_final for there in located):
+        if self._classifier and any(resource.ports and not resource.is_final for resource in located):
             with suppress(TimeoutError):
                 async with patient_timeout(max(0.0, seconds)):
                     await self._classifier.classified()
@@ -337,57 +343,57 @@ class Decider:
                 free_cpus=planner.free_cpus(requester.pod),
             )
         if settings.follow_cpus and snapshot is not None:
-            cpus = where_cpus_will_be(self._kubelet(), requester.pod, requester.container, snapshot=snapshot)
+            cpus = predicted_cpu_mask(self._kubelet(), requester.pod, requester.container, snapshot=snapshot)
             return replace(request, requester=replace(requester, cpu_mask=cpus)) if cpus else request
         return request
 
-    async def _refresh(self, ask: PreferredRequest, deadline_seconds: float) -> FallbackReason | None:
+    async def _wait_for_list(self, call: IncomingCall, deadline_seconds: float) -> FallbackReason | None:
         """Wait for a List that is newer than this call; return what is lacking if there is none."""
-        if ask.call.listed is None:
+        if call.start.live_list is None:
             return None if self._poller.latest else FallbackReason.SNAPSHOT
         try:
-            await ask.call.listed(deadline_seconds * LIVE_SHARE)
+            await call.start.live_list(deadline_seconds * LIVE_SHARE)
         except PeerError:
             return FallbackReason.STALE if self._poller.latest else FallbackReason.SNAPSHOT
         return None
 
-    def _move_reservation(self, ask: PreferredRequest, decision: _Decision) -> None:
+    def _move_reservation(self, call: IncomingCall, decision: _Decision) -> None:
         """Reserve the CPUs beside the chosen devices, so that the next pod of a burst does not take them."""
         request, ids, planner = decision.request, decision.placement.ids, self._planner()
         pod, container = request.requester.pod, request.requester.container
         if planner is None or pod is None or container is None or not request.free_cpus:
             return
-        mask = union_of(ask.served.facts.index.mask.get(device, 0) for device in ids)
+        mask = union_of(call.served.facts.index.mask.get(device, 0) for device in ids)
         if mask != request.requester.cpu_mask or width(mask) > 1:
-            limit = _cpu_limit(ask.served.facts.settings.deadline_seconds * PLAN_SHARE)
-            chosen = {ask.resource: frozenset(ids)}
+            limit = _cpu_limit(call.served.facts.settings.deadline_seconds * PLAN_SHARE)
+            chosen = {call.resource: frozenset(ids)}
             # The reservation stays where it was, and the container's creation plans again.
             with suppress(TimeoutError):
                 planner.plan_for(pod, container, interrupt=limit, chosen=chosen)
 
-    def _note(self, ask: PreferredRequest, decision: _Decision, duration_seconds: float) -> None:
-        self._answered(ask, decision.placement.ids, decision.attribution)
-        self._move_reservation(ask, decision)
+    def _record_decision(self, call: IncomingCall, decision: _Decision, duration_seconds: float) -> None:
+        self._record_preference(call, decision.placement.ids, decision.attribution)
+        self._move_reservation(call, decision)
         self._metrics.decided(
-            ask.resource,
+            call.resource,
             strategy=decision.placement.strategy,
             outcome=decision.placement.outcome,
             score_decided=decision.placement.score_decided,
             duration_seconds=duration_seconds,
             degraded=decision.degraded,
         )
-        self._decided(ask.resource, decision.placement)
+        self._decided(call.resource, decision.placement)
         if decision.placement.vendor is not None:
-            self._metrics.vendor_chose(ask.resource, decision.placement.vendor)
-        facts = ask.served.facts
-        allocated = {**decision.request.requester.allocated, ask.resource: decision.placement.ids}
+            self._metrics.vendor_chose(call.resource, decision.placement.vendor)
+        facts = call.served.facts
+        allocated = {**decision.request.requester.allocated, call.resource: decision.placement.ids}
         masks = [mask for device in decision.placement.ids if (mask := facts.index.mask.get(device, 0))]
         if masks:
             self._metrics.aligned(
-                ask.resource, Alignment.ONE_NODE if reduce(and_, masks) else Alignment.SPLIT
+                call.resource, Alignment.ONE_NODE if reduce(and_, masks) else Alignment.SPLIT
             )
         line = decision_line(
-            ask,
+            call,
             decision.placement,
             attribution=decision.attribution,
             snapshot=decision.snapshot,

@@ -11,14 +11,14 @@ from numaplace.core.placement.reasons import Candidate, MaskChoice, Placement
 from numaplace.core.placement.text import why
 from numaplace.core.state.attribution import Attribution
 from numaplace.core.state.snapshot import Snapshot
-from numaplace.daemon.preference.request import PreferredRequest
+from numaplace.daemon.preference.request import IncomingCall
 from numaplace.metrics.labels import FallbackReason
 
 MAX_LOGGED_CANDIDATES = 16
 
 
 def decision_line(
-    ask: PreferredRequest,
+    call: IncomingCall,
     placement: Placement,
     *,
     attribution: Attribution | None,
@@ -33,14 +33,14 @@ def decision_line(
     """
     pod = attribution.pod_key if attribution else None
     choice, reasons = placement.choice, placement.choice.reasons
-    shown = _shown(choice)
+    logged = _logged_candidates(choice)
     return {
-        "resource": ask.resource,
+        "resource": call.resource,
         "pod": "/".join(pod) if pod else None,
         "container": attribution.container if attribution else None,
         "request": attribution.request if attribution else None,
-        "size": ask.size,
-        "offered": len(ask.available),
+        "size": call.size,
+        "offered": len(call.available),
         "ids": placement.ids,
         "numa": None if placement.mask is None else nodes_of(placement.mask),
         "structural": None if choice.structural is None else nodes_of(choice.structural),
@@ -56,9 +56,9 @@ def decision_line(
                 "score": candidate.score,
                 "scores": candidate.scores,
             }
-            for candidate in shown
+            for candidate in logged
         ],
-        "candidates_not_shown": len(choice.candidates) - len(shown),
+        "candidates_not_shown": len(choice.candidates) - len(logged),
         "held": nodes_of(reasons.allocated_mask),
         "rest": reasons.lacking,
         "cpus": nodes_of(reasons.cpu_mask),
@@ -69,7 +69,7 @@ def decision_line(
     }
 
 
-def _shown(choice: MaskChoice) -> list[Candidate]:
+def _logged_candidates(choice: MaskChoice) -> list[Candidate]:
     """Return the candidates for the log, the chosen one first: on a large node there may be hundreds."""
     ordered = sorted(choice.candidates, key=lambda candidate: candidate.mask != choice.mask)
     return ordered[:MAX_LOGGED_CANDIDATES]

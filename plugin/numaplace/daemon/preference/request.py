@@ -29,15 +29,15 @@ class Served(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Call:
+class CallStart:
     """When a GetPreferredAllocation began, and the List that was requested then, if any."""
 
     at_seconds: float
-    listed: LiveList | None
+    live_list: LiveList | None
 
 
 @dataclass(frozen=True, slots=True)
-class PreferredRequest:
+class IncomingCall:
     """A GetPreferredAllocation as the kubelet sent it."""
 
     resource: ResourceName
@@ -45,4 +45,4 @@ class PreferredRequest:
     must_include: Sequence[DeviceId]
     size: int
     served: Served
-    call: Call
+    start: CallStart

@@ -19,7 +19,7 @@ from numaplace.core.placement.call import Resource
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.steering.hidden_devices import LOOK_SECONDS
-from numaplace.daemon.preference.request import Call, Choose, PreferredRequest
+from numaplace.daemon.preference.request import CallStart, Choose, IncomingCall
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.published import PublishedTopology
 from numaplace.daemon.resources.supply import UNKNOWN_DEVICE, Supply, allocated_ids
@@ -148,7 +148,7 @@ class ResourceService:
         return partial(self._preferred, self._decider.begin(self.resource, needs_list=needs_list))
 
     async def _preferred(
-        self, call: Call, available: Ids, must_include: Sequence[DeviceId], size: int
+        self, call: CallStart, available: Ids, must_include: Sequence[DeviceId], size: int
     ) -> Sequence[DeviceId]:
         hidden = self.topology.hidden
         lost = hidden.mixes(available, must_include) and self._steering.lost_alignment(self.resource)
@@ -161,7 +161,7 @@ class ResourceService:
             # kubelet does not know yet that they will be removed, so avoid them if possible.
             usable = available - unusable
             available = usable if len(usable) >= size else available
-        request = PreferredRequest(self.resource, available, must_include, size, self, call)
+        request = IncomingCall(self.resource, available, must_include, size, self, call)
         ids = await self._decider.decide(request)
         if not self.in_front:
             self._steering.preferred(self.resource, ids)

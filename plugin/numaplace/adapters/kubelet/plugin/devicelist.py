@@ -40,7 +40,7 @@ class DeviceListBroadcaster:
     def __init__(self, initial: DeviceList | None = None) -> None:
         self._current = initial or DeviceList(0)
         self._changed = Signal()
-        self._followers: set[StreamCursor] = set()
+        self._cursors: set[StreamCursor] = set()
         self._written = Signal()
 
     @property
@@ -49,12 +49,12 @@ class DeviceListBroadcaster:
 
     @property
     def followed(self) -> bool:
-        return bool(self._followers)
+        return bool(self._cursors)
 
     @property
     def shown(self) -> bool:
         """Whether a list has left on every open stream, and there is one."""
-        return self.followed and all(one.version is not None for one in self._followers)
+        return self.followed and all(one.version is not None for one in self._cursors)
 
     def publish(self, devices: DeviceList) -> None:
         """Replace the list. The version must be another one if the devices differ (``replaced_by``)."""
@@ -75,16 +75,16 @@ class DeviceListBroadcaster:
 
     @contextmanager
     def following(self) -> Iterator[StreamCursor]:
-        follower = StreamCursor()
-        self._followers.add(follower)
+        cursor = StreamCursor()
+        self._cursors.add(cursor)
         try:
-            yield follower
+            yield cursor
         finally:
-            self._followers.discard(follower)
+            self._cursors.discard(cursor)
             self._written.notify()
 
-    def written(self, follower: StreamCursor, version: int) -> None:
-        follower.version = version
+    def written(self, cursor: StreamCursor, version: int) -> None:
+        cursor.version = version
         self._written.notify()
 
     async def delivered(self, timeout_seconds: float) -> bool:
@@ -93,14 +93,14 @@ class DeviceListBroadcaster:
         What is written is on its way to the kubelet, not yet in its memory.
         """
         version = self._current.version
-        if self._all_have(version):
+        if self._is_written_everywhere(version):
             return True
         try:
             async with patient_timeout(timeout_seconds):
-                await self._written.until(lambda: self._all_have(version) or None)
+                await self._written.until(lambda: self._is_written_everywhere(version) or None)
         except TimeoutError:
             return False
         return True
 
-    def _all_have(self, version: int) -> bool:
-        return all(one.version is not None and one.version >= version for one in self._followers)
+    def _is_written_everywhere(self, version: int) -> bool:
+        return all(one.version is not None and one.version >= version for one in self._cursors)

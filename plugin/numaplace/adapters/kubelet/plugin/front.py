@@ -58,11 +58,11 @@ class FrontRegistration:
         self._kubelet = Registrations(watch.directory, handler.resource, request.kubelet)
         self._links = Links(watch.directory, handler.resource)
         self._server = PluginServer(
-            handler, watch.directory, on_error=on_error, on_streams=watch.notify, in_front=self._hold_options
+            handler, watch.directory, on_error=on_error, on_streams=watch.notify, in_front=self._delay_options
         )
         self._endpoint = self._server.path
         self._register_call: asyncio.Task[None] | None = None
-        self._is_asked = self._is_accepted = False
+        self._has_options_call = self._is_accepted = False
         self._may_respond = asyncio.Event()
         self._diversions = 0
         self.registered = False
@@ -73,11 +73,13 @@ class FrontRegistration:
             Phase.STARTING: self._server.start,
             Phase.CONNECTING: self._connect,
             Phase.ACCEPTING: self._accept,
-            Phase.ATTACHED: self._stay,
+            Phase.ATTACHED: self._serve_until_leaving,
             Phase.STOPPING: self._stop,
         }
         if self._request.record is None:
-            await run_phases(attaching(uses_link=False), steps, on_failure=partial(self._failed, None))
+            await run_phases(
+                attaching(uses_link=False), steps, on_failure=partial(self._report_failure, None)
+            )
             return
         with closing(WayBack(self._watch.directory, self._request.record)) as way_back:
             steps = {
@@ -87,12 +89,14 @@ class FrontRegistration:
                 Phase.TURNING_LINK: partial(self._turn_link, way_back),
                 Phase.ENDING_STREAM: self._end_stream,
             }
-            await run_phases(attaching(uses_link=True), steps, on_failure=partial(self._failed, way_back))
+            await run_phases(
+                attaching(uses_link=True), steps, on_failure=partial(self._report_failure, way_back)
+            )
 
     async def idle(self, timeout_seconds: float) -> None:
         await self._server.idle(timeout_seconds)
 
-    def _failed(self, way_back: WayBack | None, phase: Phase, reason: str) -> None:
+    def _report_failure(self, way_back: WayBack | None, phase: Phase, reason: str) -> None:
         if not self._is_accepted:
             self._on_registered(self._resource, False, reason)  # noqa: FBT003
         elif way_back is not None:
@@ -108,17 +112,19 @@ class FrontRegistration:
             self._kubelet.register(self._endpoint, timeout_seconds=_TIMES.register_timeout_seconds)
         )
         call.add_done_callback(lambda _: self._watch.notify())
-        await self._watch.until(lambda: self._is_asked or call.done() or self._server.socket_lost or None)
+        await self._watch.until(
+            lambda: self._has_options_call or call.done() or self._server.socket_lost or None
+        )
         if call.done():
             call.result()
             # The API also allows the kubelet to respond first, and to connect afterwards.
-            await self._watch.wait_for(lambda: self._is_asked, seconds=_TIMES.stream_start_seconds)
-        if not self._is_asked:
+            await self._watch.wait_for(lambda: self._has_options_call, seconds=_TIMES.stream_start_seconds)
+        if not self._has_options_call:
             raise PeerError(f"{self._server.path.name}: the kubelet has not connected", code="ABORTED")
 
-    async def _hold_options(self) -> None:
+    async def _delay_options(self) -> None:
         """Delay the response to GetDevicePluginOptions. Until then, the kubelet keeps calling the plugin."""
-        self._is_asked = True
+        self._has_options_call = True
         self._watch.notify()
         await self._may_respond.wait()
 
@@ -136,7 +142,7 @@ class FrontRegistration:
         # If the server stopped before the kubelet has opened its stream, the plugin would get that stream.
         await self._watch.wait_for(lambda: self._server.had_stream, seconds=_TIMES.handover_seconds)
 
-    async def _stay(self) -> Cause:
+    async def _serve_until_leaving(self) -> Cause:
         watching = asyncio.create_task(self._end_request_when_lost())
         try:
             cause = await self._request.next_cause()

@@ -20,7 +20,7 @@ def fallback(
     return tuple(ordered)[: max(size, 0)]
 
 
-def complaint_about_request(available: Ids, must_include: Sequence[DeviceId], size: int) -> str:
+def request_problem(available: Ids, must_include: Sequence[DeviceId], size: int) -> str:
     if size < 1:
         return f"allocation_size is {size}"
     if len(set(must_include)) > size:
@@ -29,17 +29,17 @@ def complaint_about_request(available: Ids, must_include: Sequence[DeviceId], si
     return f"{size} ids are requested, {offered} are offered" if offered < size else ""
 
 
-def complaint_about_answer(
-    answer: Sequence[DeviceId],
+def response_problem(
+    response: Sequence[DeviceId],
     *,
     available: Collection[DeviceId],
     must_include: Sequence[DeviceId],
     size: int,
 ) -> str:
     """Return what is wrong with the answer, or nothing: it must be ``size`` distinct offered ids."""
-    chosen = set(answer)
-    if len(answer) != size or len(chosen) != size:
-        return f"the response has {len(answer)} ids, {len(chosen)} of them distinct, instead of {size}"
+    chosen = set(response)
+    if len(response) != size or len(chosen) != size:
+        return f"the response has {len(response)} ids, {len(chosen)} of them distinct, instead of {size}"
     if not chosen.issuperset(must_include):
         return "the response omits an id that must be included"
     if chosen.difference(available, must_include):

@@ -52,8 +52,8 @@ from numaplace.util.pacing import Backoff
 RegisteredCallback = Callable[[ResourceName, bool, str], None]
 """Gets (resource, accepted or not, detail) of every attempt to register."""
 
-FIRST_LOOK_SECONDS = 0.002
-LONGEST_LOOK_SECONDS = 0.2
+FIRST_PROBE_SECONDS = 0.002
+LONGEST_PROBE_SECONDS = 0.2
 STREAM_ENDED = "the kubelet's stream ended"
 SILENT_SECONDS = 5.0
 """A kubelet's socket that nobody listens at for so long is reported: a restart takes less."""
@@ -113,11 +113,11 @@ class Registrar:
         self._chance = chance
         self._clock = clock
         self._server: PluginServer | None = None
-        self._next: PluginServer | None = None
+        self._prepared: PluginServer | None = None
         self._registered = False
         self._registrations = 0
         self._retired = False
-        self._hurried = False
+        self._is_repairing = False
 
     @property
     def registered(self) -> bool:
@@ -142,7 +142,7 @@ class Registrar:
                 if self._watch.directory.is_dir():
                     await self._prepare()
                 kubelet = await self._watch.until(self._watch.kubelet)
-                if not await self._listens(kubelet):
+                if not await self._wait_for_listener(kubelet):
                     continue
                 if self._before_first is not None and not self._registrations:
                     await self._before_first()
@@ -150,20 +150,20 @@ class Registrar:
                         continue
                 if self._retired:
                     await asyncio.Event().wait()
-                held = await self._register_and_hold(kubelet)
-                if held or kubelet != tried:
+                skip_backoff = await self._register_and_hold(kubelet)
+                if skip_backoff or kubelet != tried:
                     backoff.reset()
                 tried = kubelet
-                if not held:
+                if not skip_backoff:
                     await self._pause(kubelet, backoff.pause())
         finally:
             await self._stop(self._times.stop_grace_seconds)
 
     async def _stop(self, grace_seconds: float) -> None:
         self._registered = False
-        following, self._next = self._next, None
-        if following is not None:
-            await following.stop(0)
+        prepared, self._prepared = self._prepared, None
+        if prepared is not None:
+            await prepared.stop(0)
         server, self._server = self._server, None
         if server is not None:
             await server.stop(grace_seconds)
@@ -177,19 +177,19 @@ class Registrar:
         if self._server is not None:
             await self._server.idle(timeout_seconds)
 
-    async def _listens(self, kubelet: SocketIdentity) -> bool:
+    async def _wait_for_listener(self, kubelet: SocketIdentity) -> bool:
         """Wait until the socket can be connected to; return False when it is another one before that.
 
         A kubelet that starts binds it before it listens; one that was killed leaves it behind.
         """
-        path, waiting_since, told = self._watch.kubelet_path, self._clock(), False
-        looks = Backoff(first_seconds=FIRST_LOOK_SECONDS, longest_seconds=LONGEST_LOOK_SECONDS)
+        path, waiting_since, is_reported = self._watch.kubelet_path, self._clock(), False
+        probes = Backoff(first_seconds=FIRST_PROBE_SECONDS, longest_seconds=LONGEST_PROBE_SECONDS)
         while not has_listener(path):
-            if not told and self._clock() - waiting_since > SILENT_SECONDS:
-                told = True
+            if not is_reported and self._clock() - waiting_since > SILENT_SECONDS:
+                is_reported = True
                 self._on_registered(self._handler.resource, False, f"{path}: no listener")  # noqa: FBT003
             await self._watch.wait_for(
-                lambda: self._watch.kubelet() not in (None, kubelet), seconds=looks.pause()
+                lambda: self._watch.kubelet() not in (None, kubelet), seconds=probes.pause()
             )
             if self._watch.kubelet() != kubelet:
                 return False
@@ -207,45 +207,45 @@ class Registrar:
             return False
         accepted_at = self._clock()
         stream_due_at = accepted_at + self._times.stream_start_seconds
-        if self._hurried:
+        if self._is_repairing:
             seconds = self._times.repair_stream_seconds
             await self._watch.wait_for(lambda: server.had_stream, seconds=seconds)
             stream_due_at = accepted_at
         reason = await self._watch.until(
-            lambda: self._loss(server, kubelet, stream_due_at),
+            lambda: self._why_lost(server, kubelet, stream_due_at),
             # All other losses show in the directory, or wake the watch.
             due=lambda: not server.streams or server.options != self._handler.options,
         )
         self._registered = False
         _LOG.info("registration lost", extra={"resource": self._handler.resource, "reason": reason})
         stable = self._clock() - accepted_at >= self._times.stable_seconds
-        if reason == STREAM_ENDED and overlaps and not (stable or self._hurried):
+        if reason == STREAM_ENDED and overlaps and not (stable or self._is_repairing):
             # Only once in a row: two daemons without locks must not displace each other at full speed.
-            self._hurried = True
+            self._is_repairing = True
             return True
-        self._hurried = False
+        self._is_repairing = False
         if reason == STREAM_ENDED:
             await self._pause(kubelet, self._times.after_stream_seconds)
         return stable
 
     async def _prepare(self) -> PluginServer | None:
         """Return a server that is ready to be registered; ``None`` if there can be none."""
-        if self._next is not None and self._next.why_outdated(self._watch.directory):
-            former, self._next = self._next, None
+        if self._prepared is not None and self._prepared.why_outdated(self._watch.directory):
+            former, self._prepared = self._prepared, None
             await former.stop(0)
-        if self._next is None:
+        if self._prepared is None:
             server = PluginServer(
                 self._handler,
                 self._watch.directory,
                 on_error=self._on_error,
                 on_streams=self._watch.notify,
             )
-            if not await self._worked(server, server.start()):
+            if not await self._try_step(server, server.start()):
                 return None
-            self._next = server
-        return self._next
+            self._prepared = server
+        return self._prepared
 
-    async def _worked(self, server: PluginServer, step: Awaitable[None]) -> bool:
+    async def _try_step(self, server: PluginServer, step: Awaitable[None]) -> bool:
         """Return whether a step on the way to the kubelet worked; the server is stopped if it did not."""
         try:
             await step
@@ -263,8 +263,8 @@ class Registrar:
         server = await self._prepare()
         if server is None:
             return None
-        self._next = None
-        if not await self._worked(server, self._announce_unless_lost(server, kubelet)):
+        self._prepared = None
+        if not await self._try_step(server, self._register_unless_socket_lost(server, kubelet)):
             return None
         former, self._server = self._server, server
         self._registered = True
@@ -279,30 +279,30 @@ class Registrar:
     async def _hand_over(self, former: PluginServer, server: PluginServer) -> None:
         try:
             # Before a repair, the kubelet has already left the former server.
-            seconds = 0 if self._hurried else self._times.handover_seconds
+            seconds = 0 if self._is_repairing else self._times.handover_seconds
             await self._watch.wait_for(lambda: server.had_stream, seconds=seconds)
         finally:
             await former.stop(self._times.stop_grace_seconds)
 
-    async def _announce_unless_lost(self, server: PluginServer, kubelet: SocketIdentity) -> None:
+    async def _register_unless_socket_lost(self, server: PluginServer, kubelet: SocketIdentity) -> None:
         """Publish the socket and register it; ``PeerError`` at once when a starting kubelet has deleted it.
 
         That kubelet would dial it for 10 s before it answers.
         """
         server.publish()
-        announced = asyncio.ensure_future(self._announce(server, kubelet))
+        registering = asyncio.ensure_future(self._call_register(server, kubelet))
         lost = asyncio.ensure_future(self._watch.until(lambda: server.socket_lost or None))
         try:
-            await asyncio.wait({announced, lost}, return_when=asyncio.FIRST_COMPLETED)
-            if not announced.done():
+            await asyncio.wait({registering, lost}, return_when=asyncio.FIRST_COMPLETED)
+            if not registering.done():
                 raise PeerError(f"{server.path.name}: the socket was removed meanwhile", code="ABORTED")
-            announced.result()
+            registering.result()
         finally:
-            for task in (announced, lost):
+            for task in (registering, lost):
                 task.cancel()
-            await asyncio.gather(announced, lost, return_exceptions=True)
+            await asyncio.gather(registering, lost, return_exceptions=True)
 
-    async def _announce(self, server: PluginServer, kubelet: SocketIdentity) -> None:
+    async def _call_register(self, server: PluginServer, kubelet: SocketIdentity) -> None:
         request = pb.RegisterRequest(
             version=VERSION,
             endpoint=server.path.name,
@@ -315,7 +315,7 @@ class Registrar:
             )
             await answer_of(call, what=f"Register {self._handler.resource} at {self._watch.kubelet_path}")
 
-    def _loss(self, server: PluginServer, kubelet: SocketIdentity, stream_due_at: float) -> str | None:
+    def _why_lost(self, server: PluginServer, kubelet: SocketIdentity, stream_due_at: float) -> str | None:
         if self._watch.kubelet() not in (None, kubelet):
             return "the kubelet's socket was replaced"
         if outdated := server.why_outdated(self._watch.directory):

@@ -32,7 +32,7 @@ def device_list(devices: Iterable[Device]) -> tuple[pb.ListAndWatchResponse, int
             )
         one.ID = device.id
         append(one)
-    return message, _cut(message) if message.ByteSize() > LIST_LIMIT_BYTES else 0
+    return message, _truncate(message) if message.ByteSize() > LIST_LIMIT_BYTES else 0
 
 
 def _topology(nodes: Iterable[int]) -> pb.TopologyInfo | None:
@@ -41,7 +41,7 @@ def _topology(nodes: Iterable[int]) -> pb.TopologyInfo | None:
     return pb.TopologyInfo(nodes=known) if known else None
 
 
-def _cut(message: pb.ListAndWatchResponse) -> int:
+def _truncate(message: pb.ListAndWatchResponse) -> int:
     """Cut the list to the size limit; return how many devices that costs."""
     size_bytes = kept = 0
     for device in message.devices:

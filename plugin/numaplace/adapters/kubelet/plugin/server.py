@@ -29,11 +29,11 @@ STREAMS_SECONDS = 0.5
 def socket_path(directory: Path, resource: ResourceName) -> Path:
     """Return a path for a new start; ``InputError`` when the directory's path leaves no room for it."""
     path = directory / socket_name(resource, secrets.token_hex(_TOKEN_BYTES))
-    unix_target(_hidden(path))
+    unix_target(_staging_path(path))
     return path
 
 
-def _hidden(path: Path) -> Path:
+def _staging_path(path: Path) -> Path:
     return path.parent / OWN_FOLDER / path.name
 
 
@@ -58,9 +58,9 @@ class PluginServer:
         self.options = handler.options
         self.streams = 0
         self.had_stream = False
-        self._changed = on_streams
+        self._on_streams = on_streams
         self._service = DevicePluginService(
-            handler, on_error=on_error, on_streams=self._count, in_front=in_front
+            handler, on_error=on_error, on_streams=self._set_stream_count, in_front=in_front
         )
         self._server = new_server()
         self._socket: SocketIdentity | None = None
@@ -80,19 +80,19 @@ class PluginServer:
     async def start(self) -> None:
         """Serve; ``PeerError`` (code ``UNAVAILABLE``) when the socket cannot be made."""
         self._service.add_to(self._server)
-        hidden = _hidden(self.path)
+        staging = _staging_path(self.path)
         try:
-            hidden.parent.mkdir(mode=0o700, exist_ok=True)
-            self._server.add_insecure_port(unix_target(hidden))
+            staging.parent.mkdir(mode=0o700, exist_ok=True)
+            self._server.add_insecure_port(unix_target(staging))
         except (OSError, RuntimeError) as error:
             raise PeerError(f"{self.path}: {error}", code="UNAVAILABLE") from error
         await start_server(self._server)
-        self._socket = socket_identity(hidden)
+        self._socket = socket_identity(staging)
 
     def publish(self) -> None:
         """Give the socket its name beside the kubelet's; ``PeerError`` if that cannot be."""
         try:
-            _hidden(self.path).rename(self.path)
+            _staging_path(self.path).rename(self.path)
         except OSError as error:
             raise PeerError(f"{self.path}: {error.strerror or error}", code="UNAVAILABLE") from error
 
@@ -136,20 +136,20 @@ class PluginServer:
         A cancellation takes effect afterwards, so at most ``grace_seconds`` later.
         """
         try:
-            await to_the_end(self._end(grace_seconds))
+            await to_the_end(self._finish_calls_and_stop(grace_seconds))
         finally:
-            for path in (self.path, _hidden(self.path)):
+            for path in (self.path, _staging_path(self.path)):
                 with suppress(OSError):
                     path.unlink()
 
-    async def _end(self, grace_seconds: float) -> None:
+    async def _finish_calls_and_stop(self, grace_seconds: float) -> None:
         # The streams end last: when one does, the kubelet closes the connection, and with it every call. And
         # grpcio cancels calls that have arrived and were not given to us yet.
         await self.idle(grace_seconds)
         self._service.drain()
         await self._server.stop(min(grace_seconds, STREAMS_SECONDS))
 
-    def _count(self, streams: int) -> None:
+    def _set_stream_count(self, streams: int) -> None:
         self.streams = streams
         self.had_stream = self.had_stream or streams > 0
-        self._changed()
+        self._on_streams()

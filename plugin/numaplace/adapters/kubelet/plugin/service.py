@@ -29,9 +29,9 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.calls import serialise
 from numaplace.adapters.kubelet.plugin.devicelist import DeviceList, DeviceListBroadcaster, StreamCursor
 from numaplace.adapters.kubelet.plugin.preference import (
-    complaint_about_answer,
-    complaint_about_request,
     fallback,
+    request_problem,
+    response_problem,
 )
 from numaplace.adapters.kubelet.plugin.render import device_list
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
@@ -116,7 +116,7 @@ class DevicePluginService:
         self._on_streams = on_streams
         self._preferred_limit_seconds = preferred_limit_seconds
         self._streams = 0
-        self._rendered_last: tuple[DeviceList, pb.ListAndWatchResponse] | None = None
+        self._last_message: tuple[DeviceList, pb.ListAndWatchResponse] | None = None
         self._calls = _CallsInFlight()
         self._draining = False
         self._divert: Callable[[], Awaitable[bool]] | None = None
@@ -166,7 +166,7 @@ class DevicePluginService:
         no_pods_seconds = max([NO_PODS_SECONDS, *(2 * one for one in calls.pauses if one < timeout_seconds)])
         while self._divert is divert and (now := clock()) < began + LAST_CALL_SECONDS:
             pause_seconds = no_pods_seconds if now < began + timeout_seconds else NO_PODS_SECONDS
-            if not calls.number and now - calls.last_ended_at > pause_seconds:
+            if not calls.count and now - calls.last_ended_at > pause_seconds:
                 break
             await asyncio.sleep(QUIET_SECONDS / 4)
         self._divert = None
@@ -178,7 +178,7 @@ class DevicePluginService:
         calls = self._calls
         calls.last_ended_at = clock()
         end = calls.last_ended_at + timeout_seconds
-        while (now := clock()) < end and (calls.number or now - calls.last_ended_at < QUIET_SECONDS):  # noqa: ASYNC110
+        while (now := clock()) < end and (calls.count or now - calls.last_ended_at < QUIET_SECONDS):  # noqa: ASYNC110
             await asyncio.sleep(QUIET_SECONDS / 4)
 
     async def GetDevicePluginOptions(  # noqa: N802 - the protocol's name
@@ -195,7 +195,7 @@ class DevicePluginService:
 
         What was yielded has been written when the generator resumes: then the cursor is updated.
         """
-        with self._counted_stream(), self._handler.following() as follower:
+        with self._counted_stream(), self._handler.following() as cursor:
             sent: pb.ListAndWatchResponse | None = None
             current: DeviceList | None = None
             while not self._draining:
@@ -203,14 +203,14 @@ class DevicePluginService:
                     current = await self._next_list(current)
                     if self._draining:
                         return
-                    message = self._rendered(current)
+                    message = self._cached_message(current)
                 except Exception as error:
-                    self._report("ListAndWatch", error)
+                    self._report_error("ListAndWatch", error)
                     raise
                 if message != sent and self._in_front is None:
                     sent = message
                     yield message
-                self._handler.board.written(follower, current.version)
+                self._handler.board.written(cursor, current.version)
 
     async def GetPreferredAllocation(  # noqa: N802
         self, _requests: object, context: _Context
@@ -234,18 +234,18 @@ class DevicePluginService:
     ) -> pb.AllocateResponse:
         try:
             with self._calls:
-                replies = [await self._handler.allocate(one) for one in _per_container(request)]
+                responses = [await self._handler.allocate(one) for one in _per_container(request)]
                 is_last = self._divert is not None and not await self._divert()
         except Exception as error:  # noqa: BLE001 - a failure of ours must name its reason in the pod's status
             await self._abort("Allocate", error, context)
-        reply = replies[0] if replies else pb.AllocateResponse()
-        for another in replies[1:]:
-            reply.MergeFrom(another)
-        if is_last and not self._calls.number:
+        response = responses[0] if responses else pb.AllocateResponse()
+        for other in responses[1:]:
+            response.MergeFrom(other)
+        if is_last and not self._calls.count:
             self._divert = None
             # The response is written in this step of the loop, the streams' ends in a later one.
             self.drain()
-        return reply
+        return response
 
     async def PreStartContainer(  # noqa: N802
         self, request: pb.PreStartContainerRequest, context: _Context
@@ -260,8 +260,8 @@ class DevicePluginService:
         try:
             return self._handler.begin_preference()
         except Exception as error:  # noqa: BLE001 - an error would fail the pod; it is reported
-            self._report("GetPreferredAllocation", error)
-            return _without_handler
+            self._report_error("GetPreferredAllocation", error)
+            return _fallback_preference
 
     async def _preferred(
         self, prefer: Prefer, request: pb.ContainerPreferredAllocationRequest
@@ -271,32 +271,32 @@ class DevicePluginService:
         must_include = cast(list[DeviceId], request.must_include_deviceIDs[:])
         size = request.allocation_size
         try:
-            return await self._handlers_choice(prefer, available, must_include, size)
+            return await self._checked_preference(prefer, available, must_include, size)
         except asyncio.CancelledError as error:
             # Cancelled by the kubelet, or only something that the handler waited for was (a closed channel)?
             if being_cancelled():
                 raise
-            self._report("GetPreferredAllocation", PeerError(f"{error!r} in the handler", code="CANCELLED"))
+            self._report_error(
+                "GetPreferredAllocation", PeerError(f"{error!r} in the handler", code="CANCELLED")
+            )
         except PodRefusedError:
             raise
         except Exception as error:  # noqa: BLE001 - an error would fail the pod; it is reported
-            self._report("GetPreferredAllocation", error)
+            self._report_error("GetPreferredAllocation", error)
         return fallback(available, must_include, size)
 
-    async def _handlers_choice(
+    async def _checked_preference(
         self, prefer: Prefer, available: Ids, must_include: Sequence[DeviceId], size: int
     ) -> Sequence[DeviceId]:
         """Return the handler's answer; raise for a request without one, and for a wrong or late answer."""
         resource = self._handler.resource
-        if complaint := complaint_about_request(available, must_include, size):
-            raise PeerError(f"{resource}: {complaint}", code="INVALID_ARGUMENT")
+        if problem := request_problem(available, must_include, size):
+            raise PeerError(f"{resource}: {problem}", code="INVALID_ARGUMENT")
         async with asyncio.timeout(self._preferred_limit_seconds):
-            answer = await prefer(available, must_include, size)
-        if complaint := complaint_about_answer(
-            answer, available=available, must_include=must_include, size=size
-        ):
-            raise ValueError(f"{resource}: {complaint}")
-        return answer
+            response = await prefer(available, must_include, size)
+        if problem := response_problem(response, available=available, must_include=must_include, size=size):
+            raise ValueError(f"{resource}: {problem}")
+        return response
 
     async def _next_list(self, current: DeviceList | None) -> DeviceList:
         """Return the next list to send: at once for a new stream, any one when draining comes first."""
@@ -305,26 +305,26 @@ class DevicePluginService:
             return board.current
         return await board.wait_change(current.version, ended=lambda: self._draining)
 
-    def _rendered(self, devices: DeviceList) -> pb.ListAndWatchResponse:
+    def _cached_message(self, devices: DeviceList) -> pb.ListAndWatchResponse:
         """Return the message, which all streams share."""
-        if self._rendered_last is None or self._rendered_last[0] is not devices:
-            self._rendered_last = devices, self._render(devices)
-        return self._rendered_last[1]
+        if self._last_message is None or self._last_message[0] is not devices:
+            self._last_message = devices, self._render(devices)
+        return self._last_message[1]
 
     def _render(self, devices: DeviceList) -> pb.ListAndWatchResponse:
         message, left_out = device_list(devices.devices)
         if left_out:
             text = f"{self._handler.resource}: {left_out} devices do not fit the kubelet's message limit"
-            self._report("ListAndWatch", PeerError(text, code="RESOURCE_EXHAUSTED"))
+            self._report_error("ListAndWatch", PeerError(text, code="RESOURCE_EXHAUSTED"))
         return message
 
     async def _abort(self, method: str, error: Exception, context: _Context) -> NoReturn:
-        self._report(method, error)
+        self._report_error(method, error)
         name = error.code if isinstance(error, PeerError) else ""
         code = grpc.StatusCode.__members__.get(name, grpc.StatusCode.INTERNAL)
         await context.abort(code, f"{self._handler.resource}: {error}")
 
-    def _report(self, method: str, error: Exception) -> None:
+    def _report_error(self, method: str, error: Exception) -> None:
         """Call ``on_error``; a report that fails must not become the kubelet's error."""
         try:
             self._on_error(method, error)
@@ -346,16 +346,16 @@ class _CallsInFlight:
     """Each call enters it."""
 
     def __init__(self) -> None:
-        self.number = 0
+        self.count = 0
         self.last_ended_at = 0.0
         self.pauses: deque[float] = deque(maxlen=32)
 
     def __enter__(self) -> None:
         self.pauses.append(asyncio.get_running_loop().time() - self.last_ended_at)
-        self.number += 1
+        self.count += 1
 
     def __exit__(self, *_: object) -> None:
-        self.number -= 1
+        self.count -= 1
         self.last_ended_at = asyncio.get_running_loop().time()
 
 
@@ -372,5 +372,7 @@ def _per_container(request: pb.AllocateRequest) -> Iterator[pb.AllocateRequest]:
         yield one
 
 
-async def _without_handler(available: Ids, must_include: Sequence[DeviceId], size: int) -> Sequence[DeviceId]:
+async def _fallback_preference(
+    available: Ids, must_include: Sequence[DeviceId], size: int
+) -> Sequence[DeviceId]:
     return fallback(available, must_include, size)

@@ -24,7 +24,7 @@ from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 
 _T = TypeVar("_T")
 
-_DRAFT_PREFIX = "."
+_TEMPORARY_PREFIX = "."
 """The kubelet writes each checkpoint to such a file, and renames it (``writeFile`` in ``util/store``)."""
 
 
@@ -44,7 +44,7 @@ class SocketWatch:
         self._directories = directories
         self._poll_seconds = poll_seconds
         self._changed = Signal()
-        self._drafted = Signal()
+        self._checkpoint_begun = Signal()
         self._due: list[Callable[[], bool]] = []
         self._channels: dict[SocketIdentity, tuple[int, aio.Channel]] = {}
 
@@ -85,7 +85,9 @@ class SocketWatch:
     def next_checkpoint(self) -> Callable[[], Awaitable[object]]:
         """Return a wait for a checkpoint that begins after this call. Without inotify, it may never end."""
         before = _checkpoint_inodes(self.directory)
-        return partial(self._drafted.until, lambda: _checkpoint_inodes(self.directory) - before or None)
+        return partial(
+            self._checkpoint_begun.until, lambda: _checkpoint_inodes(self.directory) - before or None
+        )
 
     @asynccontextmanager
     async def connected(self, kubelet: SocketIdentity) -> AsyncIterator[aio.Channel]:
@@ -108,7 +110,7 @@ class SocketWatch:
         last = before_last = None
         while True:
             self._directories.follow(self.directory, self._file_changed)
-            stamp = (_stamp(self.directory), self.kubelet())
+            stamp = (_directory_stamp(self.directory), self.kubelet())
             # Twice after a change: a second change within one tick of the file system's clock has its time.
             if not stamp == last == before_last or any(due() for due in self._due):
                 self.notify()
@@ -117,8 +119,8 @@ class SocketWatch:
 
     def _file_changed(self, name: str) -> None:
         """Wake ``until`` for sockets only: the kubelet rewrites its checkpoint here at every allocation."""
-        if name.startswith(_DRAFT_PREFIX):
-            self._drafted.notify()
+        if name.startswith(_TEMPORARY_PREFIX):
+            self._checkpoint_begun.notify()
         if not name or name.endswith(".sock") or name == self.kubelet_path.name:
             self.notify()
 
@@ -130,13 +132,13 @@ def _checkpoint_inodes(directory: Path) -> frozenset[int]:
             return frozenset(
                 entry.inode()
                 for entry in entries
-                if entry.name == CHECKPOINT or entry.name.startswith(_DRAFT_PREFIX)
+                if entry.name == CHECKPOINT or entry.name.startswith(_TEMPORARY_PREFIX)
             )
     except OSError:
         return frozenset()
 
 
-def _stamp(directory: Path) -> tuple[int, ...] | None:
+def _directory_stamp(directory: Path) -> tuple[int, ...] | None:
     """Return a value that changes when the directory is replaced, or gains or loses an entry."""
     try:
         found = os.stat(directory)

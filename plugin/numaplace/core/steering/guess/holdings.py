@@ -27,7 +27,7 @@ from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import Withheld
 from numaplace.core.prediction.request import Request, is_compute
 from numaplace.core.prediction.state import ManagersState
-from numaplace.core.state.admission import has_resource, is_done, last_touched
+from numaplace.core.state.admission import has_cpus_or_memory, has_resource, last_allocated_index
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.guess.next_states import next_states
 
@@ -80,8 +80,8 @@ def possible_holdings(
 
 def _container_in_progress(pod: PodUse, resource: ResourceName) -> ContainerUse | None:
     """Return the pod's last container with any resources, if the grant may be for that container."""
-    last = last_touched(pod)
-    if last < 0 or is_done(pod.containers[last]) or has_resource(pod.containers[last], resource):
+    last = last_allocated_index(pod)
+    if last < 0 or has_cpus_or_memory(pod.containers[last]) or has_resource(pod.containers[last], resource):
         return None
     return pod.containers[last]
 

@@ -100,7 +100,7 @@ def decision_on_allocate(
     """
     if isinstance(state, StateUnknown):
         return Decided(choose(node, state, requests.requests, settings=settings))
-    able = grant.attribution.admission.able
+    able = grant.attribution.admission.possible
     if may_have_more_containers(node, able):
         return refused(Reason.UNDER_ADMISSION)
     found = possible_holdings_of(snapshot, grant)
@@ -137,7 +137,7 @@ def decision_on_allocate(
 def possible_holdings_of(snapshot: Snapshot, grant: GrantSeen) -> tuple[PossibleHoldings, ...]:
     """Return the possible holdings of the container under admission; just one if specs identify it."""
     pod, container = grant.attribution.admission.pod, grant.attribution.container
-    found = possible_holdings(snapshot, grant.attribution.admission.able, grant.resource, grant.ids)
+    found = possible_holdings(snapshot, grant.attribution.admission.possible, grant.resource, grant.ids)
     if pod is None or container is None:
         return found
     listed = next((one for one in pod.containers if one.name == container), None)
