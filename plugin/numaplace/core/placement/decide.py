@@ -136,10 +136,8 @@ def _place(
     request: DeviceRequest, node: NodeFacts, served: Resource, *, allocated: IdsByResource
 ) -> Placement:
     requester, settings, index = request.requester, served.settings, served.index
-    options, located = (
-        settings.options_for(request.requester.pod),
-        node.located.get(request.resource, NOT_LOCATED),
-    )
+    options = settings.options_for(requester.pod)
+    located = node.located.get(request.resource, NOT_LOCATED)
     role = role_of(
         request.resource,
         closeness=settings.closeness,

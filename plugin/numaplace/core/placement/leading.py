@@ -66,13 +66,10 @@ class LeaderSearch:
         requested, free = self._cpus
         neighborhoods = self._topology.neighborhoods
         near = min(requested, sum(free.get(node, 0) for node in nodes_of(mask)))
-        for level, areas in enumerate(
-            zip(*(neighborhoods.get(node, ()) for node in nodes_of(mask)), strict=False)
-        ):
-            near += min(
-                requested,
-                sum(free.get(node, 0) for node in neighborhoods if neighborhoods[node][level] in areas),
-            )
+        of_mask = (neighborhoods.get(node, ()) for node in nodes_of(mask))
+        for level, areas in enumerate(zip(*of_mask, strict=False)):
+            neighbors = (node for node in neighborhoods if neighborhoods[node][level] in areas)
+            near += min(requested, sum(free.get(node, 0) for node in neighbors))
         return self._match(mask).with_local_cpus, near
 
     def best_of(self, ranked: Sequence[DeviceId]) -> list[DeviceId]:

@@ -182,12 +182,8 @@ class Matcher:
         self._numa_depth = len(next(iter(self._neighborhoods.values()), ()))
         self._root_port_depth = self._numa_depth + Level.NODE - GPUDIRECT
         self._pair_worths = (*[_NIC_DISTANCE] * (self._root_port_depth + 1), *[_SAME_SWITCH] * GPUDIRECT)
-        self._size, self._cpu_capacity, self._without_nic, self._interrupt = (
-            size,
-            cpu_capacity or {},
-            without_nic,
-            interrupt,
-        )
+        self._size, self._cpu_capacity = size, cpu_capacity or {}
+        self._without_nic, self._interrupt = without_nic, interrupt
         self._networks = networks
         self._needed = [network.needed for network in networks]
         self._per_leader = [
@@ -238,13 +234,11 @@ class Matcher:
             for position, (port, allocated, available, used_by_others) in enumerate(network.port_uses):
                 gains = [_IDLE_PORTS * max(0, _MOST_USED - used_by_others)] * min(available, network.needed)
                 if self._without_nic is not None and gains:
-                    last = _EARLIER_PORT * _fewer_is_better(position) + _EVEN_PORTS * _fewer_is_better(
-                        allocated
-                    )
-                    gains = [gain + last - _EVEN_PORTS * turn for turn, gain in enumerate(gains)]
-                    gains[0] += _GPUS_WITHOUT_A_NIC * (
-                        not allocated and port.site[GPUDIRECT] in self._without_nic
-                    )
+                    tie_break = _EARLIER_PORT * _fewer_is_better(position)
+                    tie_break += _EVEN_PORTS * _fewer_is_better(allocated)
+                    gains = [gain + tie_break - _EVEN_PORTS * turn for turn, gain in enumerate(gains)]
+                    if not allocated and port.site[GPUDIRECT] in self._without_nic:
+                        gains[0] += _GPUS_WITHOUT_A_NIC
                 if gains and not allocated:
                     gains[0] += _ALL_PORTS
                 yield _Member(self._route(port), allocated, available, port, number, tuple(gains))
@@ -290,18 +284,14 @@ class Matcher:
             else:
                 gains[follower.network] += follower.gains
                 ports_in_use += bool(follower.allocated)
-        child_leaders, _ = children.pop("", ([], []))
-        ports = tuple(
-            [leader.port for leader in child_leaders for _ in range(min(leader.available, most))][:most]
-        )
+        alike, _ = children.pop("", ([], []))
+        ports = tuple([leader.port for leader in alike for _ in range(min(leader.available, most))][:most])
         own_gains = self._largest_gains(gains)
         ways = {
             count: [_Way(_ALL_PORTS * ports_in_use, own_gains, ports[:count])]
             for count in range(len(ports) + 1)
         }
-        later = sum([leader.available for leader in leaders]) - sum(
-            [leader.available for leader in child_leaders]
-        )
+        later = sum([leader.available for leader in leaders]) - sum([leader.available for leader in alike])
         for child_leaders, child_followers in children.values():
             available = sum([leader.available for leader in child_leaders])
             later -= available

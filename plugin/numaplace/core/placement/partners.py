@@ -126,9 +126,8 @@ def port_uses_of(
     for port in {**available, **allocated_by_port}:
         counts = len(allocated_by_port.get(port, ())), len(available.get(port, ()))
         # Devices without a port's name share no link that numaplace knows of.
-        port_uses.append(
-            PortUse(port, *counts, max(0, len(located.ports[port]) - sum(counts)) if port.name else 0)
-        )
+        used_by_others = max(0, len(located.ports[port]) - sum(counts)) if port.name else 0
+        port_uses.append(PortUse(port, *counts, used_by_others))
     return port_uses
 
 

@@ -6,7 +6,7 @@ with their leaders on any NUMA nodes, and the mask only breaks their ties.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -171,9 +171,7 @@ class _Placer:
             picked = Picked(self._index.ordered(best.difference(self._must_include)))
             return self.placement(choice, picked)
         ids = search.best_of(ranked)
-        if ids == favored.ids and _are_equally_near(
-            self._located.by_port(favored.equally_good), role.networks
-        ):
+        if ids == favored.ids and self._are_equally_near(favored.equally_good, role.networks):
             return self.placement(choice, favored)
         # The partners mattered, so only the devices of the same port are equally good.
         same_port = next(port_ids for port_ids in pools.values() if ids[-1] in port_ids)
@@ -319,12 +317,11 @@ class _Placer:
         pools = self._located.by_port(self._available)
         return ports_in_order(pools, nodes=nodes, freed_at=self._context.freed_at)
 
-
-def _are_equally_near(ports: Collection[Port], networks: Sequence[Network]) -> bool:
-    """Return whether no partner is nearer to one of these ports of a NUMA node than to another."""
-    bridges = {use.port.site[Level.PHB] for network in networks for use in network.port_uses} - {""}
-    sites = {port.site for port in ports}
-    return len(sites) < 2 or bridges.isdisjoint(site[Level.PHB] for site in sites)
+    def _are_equally_near(self, devices: Ids, networks: Sequence[Network]) -> bool:
+        """Return whether no partner is nearer to one of these devices of a NUMA node than to another."""
+        bridges = {use.port.site[Level.PHB] for network in networks for use in network.port_uses} - {""}
+        sites = {port.site for port in self._located.by_port(devices)}
+        return len(sites) < 2 or bridges.isdisjoint(site[Level.PHB] for site in sites)
 
 
 class _Scorer:

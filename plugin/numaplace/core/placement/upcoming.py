@@ -88,11 +88,9 @@ def predicted_offer(
     if not nodes:
         return must_include, free
     aligned = on_nodes(free, nodes, node.masks(resource))
-    return (
-        (must_include, aligned)
-        if len(must_include) + len(aligned) >= size
-        else (must_include | aligned, free - aligned)
-    )
+    if len(must_include) + len(aligned) >= size:
+        return must_include, aligned
+    return must_include | aligned, free - aligned
 
 
 def _affinity(request: DeviceRequest, node: NodeFacts) -> int:

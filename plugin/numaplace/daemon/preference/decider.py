@@ -34,6 +34,7 @@ from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.placement.vendor import Response
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.state.attribution import Attribution, Specs
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.cpus import predicted_cpu_mask
@@ -241,12 +242,7 @@ class Decider:
             snapshot = state.claims.counted_in(snapshot)
             attribution = state.attribute_preference(call.resource, call.size, specs=specs)
         requester = state.requester(call.resource, call.size, attribution=attribution, snapshot=snapshot)
-        pod = requester.pod
-        upcoming = requester.pending.keys() | (
-            pod.effective_limits.keys() if pod and len(pod.in_order) > 1 else ()
-        )
-        served = {name: self._served[name] for name in (upcoming & self._served.keys()) - state.elsewhere}
-        served[call.resource] = call.served
+        served = {**self._other_resources(requester), call.resource: call.served}
         resources = {name: other.facts for name, other in served.items()}
         if resources[call.resource].index is not facts.index:
             # The devices have changed meanwhile, but the offer and ``fitting`` are of the former ones.
@@ -269,6 +265,14 @@ class Decider:
             decided: Decided = done.value
         self._advance = decided.advance
         return _Decision(decided.placement, request, attribution, snapshot, degraded)
+
+    def _other_resources(self, requester: Requester) -> dict[ResourceName, Served]:
+        """Return the served resources for which the kubelet may still call during this pod's admission."""
+        names, pod = set(requester.pending), requester.pod
+        if pod is not None and len(pod.in_order) > 1:
+            names.update(pod.effective_limits)
+        elsewhere = self._node_state.now.elsewhere
+        return {name: self._served[name] for name in (names & self._served.keys()) - elsewhere}
 
     async def _fallback(self, call: IncomingCall) -> tuple[DeviceId, ...]:
         """Return what the kubelet would get without numaplace: the vendor's choice, if there is one."""
