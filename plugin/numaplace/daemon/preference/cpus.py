@@ -1,4 +1,7 @@
-"""Where the requesting container's exclusive CPUs will come from, where that can be predicted."""
+"""Predicts from which NUMA nodes the kubelet's static CPU manager will take a container's exclusive CPUs.
+
+The kubelet takes them after the devices, so the devices can only be near them if they are predicted.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +15,10 @@ from numaplace.core.topology_manager.options import PolicyName
 
 
 def predicted_cpu_mask(kubelet: KubeletModel, pod: Pod, container: str, *, snapshot: Snapshot) -> int:
-    """Return the mask of NUMA nodes, 0 if not known: the pod, the kubelet's configuration, its CPUs' state.
+    """Return the NUMA nodes as a bit mask; 0 if the kubelet's configuration or its CPUs' state is not known.
 
-    Under another Topology Manager policy than ``none`` the CPUs follow its affinity, and so do the offered
-    devices.
+    The result is also 0 under any Topology Manager policy other than ``none``. The kubelet then aligns the
+    CPUs and the available devices itself.
     """
     if kubelet.policy is not PolicyName.NONE or not isinstance(kubelet.cpu, StaticCpuPolicy):
         return 0

@@ -1,11 +1,16 @@
-"""One GetPreferredAllocation: read fresh state within the deadline, then run the pure decision.
+"""Responds to a GetPreferredAllocation call: reads the node's current state, then runs ``core.placement``.
 
-An error response would fail the pod. The live List and the kubelet's Pods API share half of the deadline; if
-the List is late, the last snapshot is used and that is counted. Any other failure is caught here, counted and
-logged, and the response is the vendor's choice, or must-include and the first ids.
+The call names no pod. So the decider requests a *live List*: a PodResources List that is sent after the call
+has begun, and therefore shows the pod under admission. It then waits for that pod's spec and DRA claims. The
+List and the kubelet's Pods API share half of the deadline. If the List is late, the previous one is used, and
+a metric counts that.
 
-Calls to vendors' plugins are outside the deadline: without numaplace the kubelet would wait for them, too.
-So is the time in which the daemon waits for a CPU (``util.patience``): computations are limited in CPU time.
+An error response would reject the pod. So any other failure is also caught, counted and logged. The response
+is then the vendor plugin's choice, or else the must-include ids and the first available ids.
+
+Two kinds of time do not count towards the deadline. One is calls to vendor plugins, for which the kubelet
+would also wait without numaplace. The other is the time in which the daemon waits for a CPU
+(``util.patience``); computations have a limit in CPU time instead.
 """
 
 from __future__ import annotations
@@ -48,19 +53,23 @@ from numaplace.util.logs import EventLog
 from numaplace.util.patience import Stopwatch, patient_timeout
 
 SPECS_SHARE = 0.1
-"""The part of the deadline that waiting for the API server to report a new pod may take."""
+"""The fraction of the deadline for which a decision waits for the API server to report a new pod."""
 PLAN_SHARE = 0.85
-"""The part of the deadline after which a plan for the pod's CPUs takes no further step."""
+"""The fraction of the deadline after which the planning of the pod's CPUs is interrupted."""
 CLAIMS_SHARE = 0.7
-"""The part of the deadline after which a pod's claims are no longer waited for."""
+"""The fraction of the deadline after which a decision stops waiting for the pod's DRA claims."""
 STARVED_SECONDS = 0.2
-"""A decision that waits longer for a CPU counts as starved. A whole decision takes about 5 ms of CPU time."""
+"""A decision that waits longer than this for a CPU counts as starved. It needs about 5 ms of CPU time."""
 VENDORS_SECONDS = 45.0
-"""The limit of all calls to vendors' plugins for one decision; each call also has the relay's own limit."""
+"""The limit for all calls to vendor plugins in one decision. Each call also has the relay's own limit."""
 
 
 class Pods(Protocol):
-    """What pods request (``daemon.pod_specs``)."""
+    """The source of pod specs, which ``daemon.pod_specs`` implements.
+
+    ``expect`` begins to read the spec of a new pod from the kubelet's Pods API. ``arrived`` waits for the
+    specs of the given pods, with separate limits for the Pods API and the API server.
+    """
 
     @property
     def specs(self) -> Specs: ...
@@ -76,7 +85,11 @@ class Pods(Protocol):
 
 
 class ClaimSource(Protocol):
-    """Fills in ``NodeState.claims`` (``daemon.features.dra.claims``)."""
+    """Reads the pods' DRA claims into ``NodeState.claims``; ``daemon.features.dra.claims`` implements it.
+
+    ``knows`` returns whether the API server has reported a pod. ``arrived`` waits for the claims of the given
+    pods, and ``started`` for those of the pods that existed when the daemon started.
+    """
 
     def knows(self, pod: PodKey) -> bool: ...
 
@@ -87,48 +100,50 @@ class ClaimSource(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Decision:
-    """A placement and the knowledge behind it; ``degraded`` says what that lacked."""
+    """A placement, and the inputs that are needed to record and log it."""
 
     placement: Placement
     request: DeviceRequest
     attribution: Attribution | None
     snapshot: Snapshot | None
     degraded: FallbackReason | None = None
+    """Set if the live List was late, or if there was no List at all."""
 
 
 class Planner(Protocol):
-    """Whoever gives containers their CPUs (``daemon.features.pinning``)."""
+    """Assigns exclusive CPUs to containers through NRI; ``daemon.features.pinning`` implements it."""
 
     def plan_for(
         self, pod: Pod, container: str, *, interrupt: Interrupt, chosen: IdsByResource | None = None
     ) -> int:
-        """Return the mask of the NUMA nodes where the container's CPUs will be, 0 for any.
+        """Reserve the container's CPUs, and return the mask of their NUMA nodes; 0 for any.
 
-        ``PodRefusedError`` if the pod is not to run because it cannot be aligned. ``interrupt`` may end the
-        plan with ``TimeoutError``. The container is about to get the devices ``chosen``.
+        ``chosen`` are devices that the container is about to get. Raises ``PodRefusedError`` if the pod must
+        be rejected because it cannot be aligned. ``interrupt`` may end the planning with ``TimeoutError``.
         """
 
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
-        """Count by NUMA node the CPUs that the pod can get; empty unless they follow its devices."""
+        """Return how many CPUs the pod can get on each NUMA node; empty unless they follow its devices."""
 
     def rejection(self, pod: Pod) -> str:
         """Return why ``plan_for`` would reject the pod now; empty if it would not. Reserves nothing."""
 
 
 class Classifier(Protocol):
-    """Reads from the host what the resources of vendors' plugins are."""
+    """Reads from the host whether the devices of vendor plugins are GPUs or NICs, and where they are."""
 
     async def classified(self) -> None:
-        """Return when that is done for all known devices. The caller limits the time."""
+        """Wait until all known devices are classified. The caller limits the time."""
 
 
 class Decider:
-    """Answers for all resources.
+    """Makes the decisions for all resources of the node.
 
-    ``clock`` is the clock of ``node_state`` and ``poller``, in seconds. ``kubelet`` returns what is known of
-    the kubelet's configuration. ``decided`` is called with each placement, after the answer. ``planner``
-    returns who plans CPUs, if it is not the kubelet. Without ``live_list``, decisions use the last poll: some
-    kubelets before 1.30 crash on a List during an admission (kubernetes/kubernetes#119560).
+    ``clock`` is the clock of ``node_state`` and ``poller``, in seconds. ``kubelet`` returns the known parts
+    of the kubelet's configuration. ``decided`` is called with each placement, after the response. ``planner``
+    returns ``None`` if the kubelet assigns the CPUs. If ``live_list`` is false, decisions use the last polled
+    List, because some kubelets before 1.30 crash on a List during an admission
+    (kubernetes/kubernetes#119560).
     """
 
     def __init__(
@@ -163,9 +178,9 @@ class Decider:
         self._advance: AdvancePlacement | None = None
 
     def serves(self, resource: ResourceName, served: Served | None) -> None:
-        """Register a resource, so that a container's other devices can follow its vendor's choice.
+        """Register a resource, so that its devices can be chosen ahead during the call for another resource.
 
-        ``None`` removes it.
+        ``None`` removes the resource.
         """
         if served is None:
             self._served.pop(resource, None)
@@ -173,17 +188,18 @@ class Decider:
             self._served[resource] = served
 
     def begin(self, resource: ResourceName, *, needs_list: bool = True) -> CallStart:
-        """Ask the kubelet for its state: a call has begun, whose request may not be here yet."""
+        """Request the live List as soon as a call has begun, even before its request has been read."""
         if not (self._live_list and needs_list):
             return CallStart(self._clock(), None)
         start = CallStart(self._clock(), self._poller.begin_live())
         if not self._same_pod_continues(resource):
-            # List goes first: its answer is read while the kubelet makes the other one, which is much longer.
+            # The List was requested first, so that it is decoded while the kubelet prepares the much longer
+            # response of its Pods API.
             self._pods.expect()
         return start
 
     async def decide(self, call: IncomingCall) -> tuple[DeviceId, ...]:
-        """Return ``size`` of the offered ids, and count and log why; raises only ``PodRefusedError``."""
+        """Return the preferred ids, and count and log the decision. Raises only ``PodRefusedError``."""
         with Stopwatch() as stopwatch:
             ids = await self._decide_or_fall_back(call)
         if stopwatch.starved_seconds > STARVED_SECONDS:
@@ -215,7 +231,8 @@ class Decider:
             ids = await self._fallback(call)
             self._record_preference(call, ids, None)
             return ids
-        # The reply leaves first: the kubelet admits nothing while it waits. Its next call comes after that.
+        # Send the response before recording the decision, because the kubelet admits nothing while it waits.
+        # The recording still runs before the kubelet's next call is handled.
         duration_seconds = self._clock() - started
         asyncio.get_running_loop().call_soon(partial(self._record_decision, call, decision, duration_seconds))
         return decision.placement.ids
@@ -225,9 +242,9 @@ class Decider:
         available = call.available.difference(call.must_include) if call.must_include else call.available
         topology = self._node_state.now.topology
         deadline_seconds = facts.settings.deadline_seconds
-        # The pod is identified even if it takes all offered devices, because its other devices follow those.
+        # The pod is identified even if it takes all available devices, because its other devices follow them.
         async with patient_timeout(deadline_seconds) as waited:
-            # While the List is on its way.
+            # This needs no state, so it runs while the kubelet prepares the List.
             fitting = fitting_masks(
                 available, call.must_include, call.size, index=facts.index, topology=topology
             )
@@ -245,12 +262,13 @@ class Decider:
         served = {**self._other_resources(requester), call.resource: call.served}
         resources = {name: other.facts for name, other in served.items()}
         if resources[call.resource].index is not facts.index:
-            # The devices have changed meanwhile, but the offer and ``fitting`` are of the former ones.
+            # The resource's devices have changed during the wait, but the call and ``fitting`` refer to the
+            # former ones.
             resources[call.resource] = facts
         must_include = tuple(dict.fromkeys(call.must_include))
         request = DeviceRequest(call.resource, available, must_include, call.size, requester, fitting=fitting)
         request = self._with_cpus(request, facts.settings, snapshot, plan_seconds=plan_seconds)
-        # The limit starts anew after each call to a vendor.
+        # This limit starts again after each call to a vendor plugin.
         search = _cpu_limit(facts.settings.deadline_seconds)
         node = NodeFacts(topology, snapshot, state.located, resources, state.ledger.freed_at, search)
         steps = decide(request, node, self._advance)
@@ -290,12 +308,16 @@ class Decider:
     def _record_preference(
         self, call: IncomingCall, ids: Sequence[DeviceId], attribution: Attribution | None
     ) -> None:
+        """Note the response in the node's state, so that the next Allocate is attributed to the same pod."""
         self._node_state.preferred(
             call.resource, ids, attribution=attribution, called_at_seconds=call.start.at_seconds
         )
 
     def _same_pod_continues(self, resource: ResourceName) -> bool:
-        """Return whether the pod of the last grant has requested more than that of this resource."""
+        """Return whether the pod of the last Allocate may need more of this resource.
+
+        The call is then probably for that pod, so no spec of a new pod has to be read.
+        """
         latest = self._node_state.now.ledger.latest
         spec = None if latest is None or latest.pod is None else self._pods.specs.pods.get(latest.pod)
         if latest is None or spec is None:
@@ -304,7 +326,7 @@ class Decider:
         return spec.effective_limits.get(resource, 0) > allocated
 
     async def _wait_for_specs(self, call: IncomingCall, waited: Stopwatch, deadline_seconds: float) -> Specs:
-        """Return the known specs; wait a moment for one that is missing, and for a new pod's claims."""
+        """Return the known specs, after a short wait for the specs and claims of the pods under admission."""
         known, candidates = self._pods.specs.pods, self._node_state.now.candidates(call.resource)
         missing = [key for key in candidates if key not in known]
         if missing:
@@ -319,7 +341,10 @@ class Decider:
         return self._pods.specs
 
     async def _wait_for_classification(self, *, seconds: float) -> None:
-        """Wait a moment if a plugin has just registered. Its vGPUs would look like whole GPUs to pack."""
+        """Wait briefly if a plugin has just registered.
+
+        Until then, its vGPUs would be packed as whole GPUs.
+        """
         located = self._node_state.now.located.values()
         if self._classifier and any(resource.ports and not resource.is_final for resource in located):
             with suppress(TimeoutError):
@@ -352,7 +377,7 @@ class Decider:
         return request
 
     async def _wait_for_list(self, call: IncomingCall, deadline_seconds: float) -> FallbackReason | None:
-        """Wait for a List that is newer than this call; return what is lacking if there is none."""
+        """Wait for the call's live List, if it has one; return a reason if the state is stale or missing."""
         if call.start.live_list is None:
             return None if self._poller.latest else FallbackReason.SNAPSHOT
         try:
@@ -371,11 +396,13 @@ class Decider:
         if mask != request.requester.cpu_mask or width(mask) > 1:
             limit = _cpu_limit(call.served.facts.settings.deadline_seconds * PLAN_SHARE)
             chosen = {call.resource: frozenset(ids)}
-            # The reservation stays where it was, and the container's creation plans again.
+            # After a timeout, the reservation stays where it was. The CPUs are planned again when the
+            # container is created.
             with suppress(TimeoutError):
                 planner.plan_for(pod, container, interrupt=limit, chosen=chosen)
 
     def _record_decision(self, call: IncomingCall, decision: _Decision, duration_seconds: float) -> None:
+        """Update the node's state, the CPU reservation and the metrics, and log the decision."""
         self._record_preference(call, decision.placement.ids, decision.attribution)
         self._move_reservation(call, decision)
         self._metrics.decided(
@@ -411,12 +438,12 @@ class Decider:
 
 
 def _cpu_limit(seconds: float) -> Deadline:
-    """Limit a computation in CPU time, so that a busy node does not end it."""
+    """Return a limit in CPU time, so that waiting for a CPU on a busy node does not use it up."""
     return Deadline(thread_time, thread_time() + seconds)
 
 
 async def _call_vendor(choose: Choose | None, call: PreferredCall, *, until: float) -> Response:
-    """Return the vendor's response, or why there is none; ``until`` is by the event loop's clock."""
+    """Return the vendor plugin's response, or why there is none. ``until`` is a time of the event loop."""
     if choose is None:
         return None
     try:

@@ -1,4 +1,4 @@
-"""The log line of a decision: what was asked, what was chosen, and why."""
+"""The fields of the log event ``decision``: the request, the chosen devices, and the reasons."""
 
 from __future__ import annotations
 
@@ -27,9 +27,11 @@ def decision_line(
     degraded: FallbackReason | None,
     now: float,
 ) -> Mapping[str, object]:
-    """Return the line's fields.
+    """Return the fields.
 
-    ``degraded`` says what the decision lacked; ``now`` is by the snapshot's clock, in seconds.
+    ``attribution`` is ``None`` if the call had no current PodResources List by which to identify its pod.
+    ``degraded`` is set if that List was late, or if there was none at all. ``now`` is in seconds, by the
+    snapshot's clock.
     """
     pod = attribution.pod_key if attribution else None
     choice, reasons = placement.choice, placement.choice.reasons
@@ -70,6 +72,6 @@ def decision_line(
 
 
 def _logged_candidates(choice: MaskChoice) -> list[Candidate]:
-    """Return the candidates for the log, the chosen one first: on a large node there may be hundreds."""
+    """Return the first compared sets of NUMA nodes, beginning with the chosen one. There may be hundreds."""
     ordered = sorted(choice.candidates, key=lambda candidate: candidate.mask != choice.mask)
     return ordered[:MAX_LOGGED_CANDIDATES]

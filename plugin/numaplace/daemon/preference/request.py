@@ -1,4 +1,4 @@
-"""A GetPreferredAllocation call from the kubelet, and the resource that it is about."""
+"""A GetPreferredAllocation call that the daemon is handling, and the resource that it is for."""
 
 from __future__ import annotations
 
@@ -11,15 +11,19 @@ from numaplace.core.model.names import DeviceId, Ids, ResourceName
 from numaplace.core.placement.call import Resource
 
 Choose = Callable[[Sequence[DeviceId], Sequence[DeviceId], int], Awaitable[Sequence[DeviceId] | None]]
-"""Calls a vendor's GetPreferredAllocation with available ids, must-include and size; ``None``: no preference.
+"""Calls a vendor plugin's GetPreferredAllocation with the available ids, the must-include ids and the size.
 
-The available ids are distinct, include must-include, and keep their order. The response is not checked.
-Raises ``PeerError`` if the call fails or exceeds its time limit.
+The available ids are distinct, contain the must-include ids, and are sent in their order. The response is not
+checked, and is ``None`` if the plugin has no preference. Raises ``PeerError`` if the call fails or exceeds
+its time limit.
 """
 
 
 class Served(Protocol):
-    """A resource as the decider reads it, at the time of each call."""
+    """A resource that numaplace serves. The decider reads its current properties for each call.
+
+    ``facts`` has its devices and settings. ``choose`` is ``None`` if it has no vendor plugin.
+    """
 
     @property
     def facts(self) -> Resource: ...
@@ -30,7 +34,10 @@ class Served(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class CallStart:
-    """When a GetPreferredAllocation began, and the List that was requested then, if any."""
+    """The time at which a call began, and a function that waits for the PodResources List requested then.
+
+    ``live_list`` is ``None`` if no List was requested.
+    """
 
     at_seconds: float
     live_list: LiveList | None
@@ -38,7 +45,10 @@ class CallStart:
 
 @dataclass(frozen=True, slots=True)
 class IncomingCall:
-    """A GetPreferredAllocation as the kubelet sent it."""
+    """The kubelet's request for one container, with the resource's server and the start of the call.
+
+    ``available`` is as the kubelet sent it, so it also contains the must-include ids.
+    """
 
     resource: ResourceName
     available: Ids

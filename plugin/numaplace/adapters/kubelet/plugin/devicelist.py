@@ -13,28 +13,29 @@ from numaplace.util.patience import patient_timeout
 
 @dataclass(frozen=True, slots=True)
 class DeviceList:
-    """All devices of a resource. Another ``version`` means that the devices may differ."""
+    """All devices of a resource. ``version`` increases whenever the devices change."""
 
     version: int
     devices: tuple[Device, ...] = ()
 
     def replaced_by(self, devices: Iterable[Device]) -> DeviceList:
-        """Return the next version with these devices; itself when they are the same, in the same order."""
+        """Return the next version with these devices, or this list if it has them in the same order."""
         devices = tuple(devices)
         return self if devices == self.devices else DeviceList(self.version + 1, devices)
 
 
 @dataclass(slots=True, eq=False)
 class StreamCursor:
-    """One open stream, and the version that it has written; ``None`` before its first message."""
+    """The version of the list that one open stream has written; ``None`` before its first message."""
 
     version: int | None = None
 
 
 class DeviceListBroadcaster:
-    """Holds the current list and wakes all streams when it is replaced. Never raises, never blocks a writer.
+    """Holds the current device list, and wakes all ListAndWatch streams when it is replaced.
 
-    It knows which version each stream has written, so that a writer can wait for its list to leave.
+    Publishing never raises or blocks. The broadcaster knows which version each stream has written, so that a
+    publisher can wait until its list has been sent.
     """
 
     def __init__(self, initial: DeviceList | None = None) -> None:
@@ -49,32 +50,37 @@ class DeviceListBroadcaster:
 
     @property
     def followed(self) -> bool:
+        """Whether any stream is open."""
         return bool(self._cursors)
 
     @property
     def shown(self) -> bool:
-        """Whether a list has left on every open stream, and there is one."""
+        """Whether a stream is open, and every open stream has written a list."""
         return self.followed and all(one.version is not None for one in self._cursors)
 
     def publish(self, devices: DeviceList) -> None:
-        """Replace the list. The version must be another one if the devices differ (``replaced_by``)."""
+        """Replace the list. Different devices need a different version, which ``replaced_by`` ensures."""
         if devices == self._current:
             return
         self._current = devices
         self._changed.notify()
 
     async def wait_change(self, version: int, *, ended: Callable[[], bool] = lambda: False) -> DeviceList:
-        """Return the list once it is another version, or once ``ended`` says so: call ``wake`` then."""
+        """Return the list once its version differs from ``version``, or once ``ended`` returns true.
+
+        Call ``wake`` when the result of ``ended`` changes.
+        """
         return await self._changed.until(
             lambda: self._current if self._current.version != version or ended() else None
         )
 
     def wake(self) -> None:
-        """Have all who wait for a change ask ``ended`` again."""
+        """Make each ``wait_change`` check its ``ended`` function again."""
         self._changed.notify()
 
     @contextmanager
     def following(self) -> Iterator[StreamCursor]:
+        """Count a stream as open while the context lasts."""
         cursor = StreamCursor()
         self._cursors.add(cursor)
         try:
@@ -84,13 +90,14 @@ class DeviceListBroadcaster:
             self._written.notify()
 
     def written(self, cursor: StreamCursor, version: int) -> None:
+        """Note that the stream has written this version."""
         cursor.version = version
         self._written.notify()
 
     async def delivered(self, timeout_seconds: float) -> bool:
-        """Return once every open stream has written the present list; False if the time is up before.
+        """Wait until every open stream has written the current list; return false after the time limit.
 
-        What is written is on its way to the kubelet, not yet in its memory.
+        A written list is on its way to the kubelet, which may not have applied it yet.
         """
         version = self._current.version
         if self._is_written_everywhere(version):

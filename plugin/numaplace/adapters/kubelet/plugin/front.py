@@ -1,4 +1,12 @@
-"""One registration in front of a device plugin: the steps of ``core.attaching`` that need a server."""
+"""Registers numaplace with the kubelet *in front of* a vendor's running device plugin.
+
+Both register the same resource. The kubelet then calls numaplace, which forwards the calls, but it still
+takes the device list from the plugin's own stream. This is also called *attaching*. ``core.attaching``
+explains its phases and their order. This module has the steps that need numaplace's gRPC server.
+
+A kubelet before 1.37 does not return to the plugin by itself when numaplace exits. For it, numaplace
+registers a symbolic link, and points the link to the plugin as the *way back* (``attach.way_back``).
+"""
 
 from __future__ import annotations
 
@@ -22,13 +30,21 @@ from numaplace.util.errors import PeerError
 from numaplace.util.supervise import end_tasks
 
 MAX_DIVERSIONS = 4
-"""Each succeeds with a chance of about 7 in 8, by the order in which Go iterates over a small map."""
+"""The attempts of ``_divert``.
+
+Each succeeds in about 7 of 8 cases, by Go's iteration order of a small map.
+"""
 
 _TIMES = RegistrationTimes()
 
 
 class Request(Protocol):
-    """The daemon's side: ``daemon.resources.front.Front``."""
+    """The daemon's request to attach, which ``daemon.resources.front.Front`` implements.
+
+    ``record`` is set if the kubelet needs the link. ``at_once`` means that numaplace must leave without
+    waiting for a pause between the kubelet's calls. ``next_cause`` waits for the next event that interrupts
+    the attached phase, and ``end`` creates such an event.
+    """
 
     kubelet: SocketIdentity
     record: AttachRecord | None
@@ -40,7 +56,7 @@ class Request(Protocol):
 
 
 class FrontRegistration:
-    """Registers once, without a device list. ``watch.run`` must be running elsewhere."""
+    """Registers once, and sends no device list. ``watch.run`` must be running in another task."""
 
     def __init__(
         self,
@@ -68,7 +84,10 @@ class FrontRegistration:
         self.registered = False
 
     async def run(self) -> None:
-        """Return after leaving. End the request instead of cancelling this."""
+        """Attach, and return after leaving.
+
+        To stop it, call the request's ``end`` instead of cancelling it.
+        """
         steps: Steps = {
             Phase.STARTING: self._server.start,
             Phase.CONNECTING: self._connect,
@@ -107,6 +126,7 @@ class FrontRegistration:
         await way_back.write_record()
 
     async def _connect(self) -> None:
+        """Call Register, and wait until the kubelet calls GetDevicePluginOptions."""
         self._server.publish()
         call = self._register_call = asyncio.create_task(
             self._kubelet.register(self._endpoint, timeout_seconds=_TIMES.register_timeout_seconds)
@@ -132,6 +152,7 @@ class FrontRegistration:
         self._links.turn(self._endpoint, way_back.plugin_socket)
 
     async def _accept(self) -> None:
+        """Respond to GetDevicePluginOptions, which completes the registration."""
         self._may_respond.set()
         if self._register_call is not None:
             await self._register_call
@@ -152,6 +173,7 @@ class FrontRegistration:
         return cause
 
     async def _end_request_when_lost(self) -> None:
+        """End the request when the kubelet's stream or our socket is gone, or when the server is outdated."""
         server, stream_due_at = self._server, time.monotonic() + _TIMES.stream_start_seconds
 
         def is_lost() -> bool:
@@ -167,6 +189,7 @@ class FrontRegistration:
         await asyncio.sleep(SETTLE_SECONDS)
 
     async def _stop(self) -> None:
+        """Stop the server, if possible between two calls, and remove the links that are no longer needed."""
         grace_seconds = _TIMES.stop_grace_seconds
         try:
             if self._is_accepted and not self._request.at_once:
@@ -177,7 +200,8 @@ class FrontRegistration:
         finally:
             await self._server.stop(0)
         if self._register_call is not None:
-            # A registration that fails clears the current client, which must precede any later registration.
+            # When a registration fails, the kubelet forgets the resource's current client. That must happen
+            # before any later registration, or the kubelet would forget the later one.
             await asyncio.wait({self._register_call}, timeout=_TIMES.handover_seconds)
             await end_tasks([self._register_call])
         if self._is_accepted:
@@ -187,12 +211,13 @@ class FrontRegistration:
                 self._endpoint.unlink()
 
     async def _divert(self) -> bool:
-        """Try to turn a kubelet from 1.37 to the plugin, while it waits for the response to an Allocate.
+        """Try to make a kubelet from 1.37 on call the plugin again; return whether an attempt was made.
 
-        The end of numaplace's stream cancels the call that the kubelet may just have begun, and fails its
-        pod. But the kubelet picks an arbitrary endpoint whenever any endpoint disconnects, and it admits one
-        pod at a time. So an endpoint that comes and goes during an Allocate meets no call, and usually sends
-        the following pods to the plugin. Another Allocate here shows that it has not.
+        Ending numaplace's stream cancels any call that the kubelet has just begun, which rejects its pod. But
+        whenever an endpoint disconnects, the kubelet picks an arbitrary one of the remaining endpoints. So
+        this connects and disconnects a temporary endpoint while the kubelet waits for an Allocate response.
+        The kubelet admits one pod at a time, so it has no other call to cancel. It usually picks the plugin
+        for the following pods. If it does not, numaplace gets another Allocate call, and tries again.
         """
         self._diversions += 1
         if self._diversions > MAX_DIVERSIONS:

@@ -1,4 +1,4 @@
-"""Checks of every GetPreferredAllocation answer, and the fallback."""
+"""Validates GetPreferredAllocation requests and responses, and supplies a response if the decision fails."""
 
 from __future__ import annotations
 
@@ -11,16 +11,17 @@ from numaplace.core.model.names import DeviceId, Ids
 def fallback(
     available: Collection[DeviceId], must_include: Sequence[DeviceId], size: int
 ) -> tuple[DeviceId, ...]:
-    """Return must-include, then the first available ids in natural order: at most ``size`` distinct ids.
+    """Return at most ``size`` distinct ids: the must-include ids, then the available ids in natural order.
 
-    Valid for every request that has a valid answer, and the nearest thing to it for the others (fewer ids
-    when too few are offered, none for a size below 1).
+    The result is valid whenever the request has a valid response. Otherwise it has fewer ids: all of them if
+    too few are available, and none for a size below 1.
     """
     ordered = dict.fromkeys((*must_include, *sorted(available, key=natural_key)))
     return tuple(ordered)[: max(size, 0)]
 
 
 def request_problem(available: Ids, must_include: Sequence[DeviceId], size: int) -> str:
+    """Return why the request cannot have a valid response; empty if it can."""
     if size < 1:
         return f"allocation_size is {size}"
     if len(set(must_include)) > size:
@@ -36,7 +37,10 @@ def response_problem(
     must_include: Sequence[DeviceId],
     size: int,
 ) -> str:
-    """Return what is wrong with the answer, or nothing: it must be ``size`` distinct offered ids."""
+    """Return why the response is invalid; empty if it has ``size`` distinct available or must-include ids.
+
+    It must also have all of the must-include ids.
+    """
     chosen = set(response)
     if len(response) != size or len(chosen) != size:
         return f"the response has {len(response)} ids, {len(chosen)} of them distinct, instead of {size}"

@@ -1,24 +1,26 @@
-"""The life cycle of one resource's server with the kubelet (kubelet ``cm/devicemanager/plugin/v1beta1``).
+"""Keeps one resource's server registered with the kubelet (its ``cm/devicemanager/plugin/v1beta1``).
 
     wait for kubelet.sock -> serve on a fresh socket -> Register -> stop the former server -> watch
           ^                                               |                                    |
-          +------------------- back-off <--- refused -----+                                    |
-          +--- kubelet.sock is another one, own socket gone, stream ended, options changed ----+
+          +------------------- back-off <--- failed ------+                                    |
+          +--- kubelet.sock replaced, our socket gone, stream ended, or options changed -------+
 
-Why in this way:
+The reasons for these steps:
 
-- The kubelet dials back before it answers Register, so serving comes first.
-- The kubelet keys a registration by its socket path, and refuses a path whose stream still lives; grpcio
-  takes over a path that another server owns and unlinks it when it stops. So each start has its own name.
-- The kubelet never reopens a stream that has ended, and a stopped former server must not be the reason for a
-  gap. So a lost stream, too, leads to a new start, and the former server stops after the new one is accepted.
-  Kubelets before 1.37 take the end of a former server, also another daemon's, for the new one's: one more
-  start, without a pause, repairs that. If that start overtakes the kubelet's cleanup, the kubelet drops it
-  too, before it opens a stream. Nothing tells the server, so it waits only briefly for that stream.
-- A kubelet that starts deletes all sockets here, ours included, and grpcio does not notice that.
-- The kubelet asks for the options once per registration.
-- A late notice about a kubelet.sock that the last registration has already used is no restart: identities
-  are compared, and taken before dialling.
+- The kubelet connects to the plugin before it responds to Register, so the server must already run.
+- The kubelet identifies a registration by its socket path, and rejects a path whose stream is still open.
+  Also, grpcio takes over a path that another server owns, and unlinks it when it stops. So each server gets a
+  new socket name.
+- The kubelet never reopens a ListAndWatch stream, so the end of the stream also needs a new registration. The
+  former server stops only after the new one is accepted, so that the resource is served without a gap.
+- A kubelet before 1.37 mistakes the end of a former server's stream, even another daemon's, for the end of
+  the new one. One more registration, without a pause, is the *repair* for that. If the repair comes before
+  the kubelet has finished its cleanup, the kubelet drops it too, and opens no stream. The server gets no
+  notice of that, so after a repair it waits only briefly for the stream.
+- A starting kubelet deletes all sockets in the directory, including ours, and grpcio does not notice that.
+- The kubelet requests the options only once for each registration.
+- A file event for kubelet.sock can arrive after numaplace has already registered through that socket. So a
+  restart is detected by comparing the socket's identity with the one that was read before connecting.
 """
 
 from __future__ import annotations
@@ -50,45 +52,50 @@ from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 
 RegisteredCallback = Callable[[ResourceName, bool, str], None]
-"""Gets (resource, accepted or not, detail) of every attempt to register."""
+"""Is called after each attempt to register, with the resource, whether it succeeded, and a detail to log."""
 
 FIRST_PROBE_SECONDS = 0.002
 LONGEST_PROBE_SECONDS = 0.2
 STREAM_ENDED = "the kubelet's stream ended"
 SILENT_SECONDS = 5.0
-"""A kubelet's socket that nobody listens at for so long is reported: a restart takes less."""
+"""It is reported if the kubelet's socket has no listener for this long. A restart takes less time."""
 
 _LOG = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
 class RegistrationTimes:
-    """Durations of the life cycle. The kubelet gives its dial back to us 10 s."""
+    """The time limits and pauses of registering. The kubelet allows 10 s for its connection to the plugin."""
 
     register_timeout_seconds: float = 15.0
     first_retry_seconds: float = 0.02
-    """A kubelet that starts binds its socket before it listens, and its predecessor's may be still there."""
+    """Short, because early failures are transient: a starting kubelet binds its socket before it listens.
+
+    The previous kubelet's socket may also still exist.
+    """
     longest_retry_seconds: float = 10.0
     stream_start_seconds: float = 10.0
     """How long the kubelet may take to open its stream before the registration counts as lost."""
     repair_stream_seconds: float = 0.5
-    """The same for a registration that follows the end of a former server without a pause."""
+    """The same limit for a repair (see the module's docstring)."""
     handover_seconds: float = 2.0
     """How long the former server waits for the kubelet's stream to the new one before it stops."""
     stable_seconds: float = 10.0
-    """A registration that held for so long ends the back-off."""
+    """A registration that has lasted this long resets the back-off."""
     stop_grace_seconds: float = 3.0
-    """How long a server that stops answers calls in flight: each one that is cancelled is a failed pod."""
+    """How long a stopping server lets open calls finish. Each cancelled call rejects a pod."""
     after_stream_seconds: float = 0.1
-    """A kubelet that ends closes its streams before its socket: to register at once would fail."""
+    """The pause after a stream's end. An exiting kubelet closes its streams first, and then its socket."""
 
 
 class Registrar:
-    """Keeps one resource registered until ``run`` is cancelled. ``watch.run`` must be running elsewhere.
+    """Keeps one resource registered until ``run`` is cancelled.
 
-    ``before_first`` is awaited before the first registration, when the kubelet listens. ``chance`` gives
-    numbers from 0 to 1; pauses are half as long at 0. ``clock`` is monotonic, in seconds.
-    ``InputError`` when the directory's path leaves no room for a socket name.
+    ``watch.run`` must be running in another task.
+
+    ``before_first`` is awaited before the first registration, once the kubelet listens. ``chance`` returns
+    random numbers from 0 to 1, which vary the pauses between half and all of their length. ``clock`` is
+    monotonic, in seconds. Raises ``InputError`` if the directory's path is too long for a socket in it.
     """
 
     def __init__(
@@ -128,17 +135,18 @@ class Registrar:
         return self._registrations
 
     async def run(self) -> None:
-        """Stay registered; never returns. When cancelled: end the streams, stop, remove the own socket."""
+        """Stay registered until cancelled. Then end the streams, stop the server and remove its socket."""
         backoff = Backoff(
             first_seconds=self._times.first_retry_seconds,
             longest_seconds=self._times.longest_retry_seconds,
-            # A pause never exceeds the longest one: the kubelet refuses pods meanwhile.
+            # The jitter only shortens a pause, because the kubelet rejects pods until we have registered.
             chance=lambda: self._chance() / 2,
         )
         tried: SocketIdentity | None = None
         try:
             while True:
-                # Before the kubelet is there: it refuses each pod that comes before we have registered.
+                # Start the server before the kubelet listens, so that we can register at once. The kubelet
+                # rejects each pod that it admits before that.
                 if self._watch.directory.is_dir():
                     await self._prepare()
                 kubelet = await self._watch.until(self._watch.kubelet)
@@ -169,18 +177,18 @@ class Registrar:
             await server.stop(grace_seconds)
 
     def retire(self) -> None:
-        """Keep the present server, and do not register again: that would displace the next daemon."""
+        """Keep the current server, but never register again, because that would displace the next daemon."""
         self._retired = True
 
     async def idle(self, timeout_seconds: float) -> None:
-        """Return when no call of the kubelet is in flight, after the time limit at last."""
+        """Wait until no call from the kubelet is open, or until the time limit."""
         if self._server is not None:
             await self._server.idle(timeout_seconds)
 
     async def _wait_for_listener(self, kubelet: SocketIdentity) -> bool:
-        """Wait until the socket can be connected to; return False when it is another one before that.
+        """Wait until the kubelet's socket accepts connections; return false if it is replaced or removed.
 
-        A kubelet that starts binds it before it listens; one that was killed leaves it behind.
+        A starting kubelet binds the socket before it listens, and a killed kubelet leaves its socket behind.
         """
         path, waiting_since, is_reported = self._watch.kubelet_path, self._clock(), False
         probes = Backoff(first_seconds=FIRST_PROBE_SECONDS, longest_seconds=LONGEST_PROBE_SECONDS)
@@ -196,7 +204,7 @@ class Registrar:
         return True
 
     async def _register_and_hold(self, kubelet: SocketIdentity) -> bool:
-        """Return whether to register again without a back-off."""
+        """Register, and wait until the registration is lost; return whether to skip the back-off."""
         pattern = f"{socket_prefix(self._handler.resource)}*.sock"
         former = self._server
         overlaps = (former is not None and former.streams > 0) or some_listener(
@@ -213,14 +221,15 @@ class Registrar:
             stream_due_at = accepted_at
         reason = await self._watch.until(
             lambda: self._why_lost(server, kubelet, stream_due_at),
-            # All other losses show in the directory, or wake the watch.
+            # Only these two conditions need polling. The others change the directory, or wake the watch.
             due=lambda: not server.streams or server.options != self._handler.options,
         )
         self._registered = False
         _LOG.info("registration lost", extra={"resource": self._handler.resource, "reason": reason})
         stable = self._clock() - accepted_at >= self._times.stable_seconds
         if reason == STREAM_ENDED and overlaps and not (stable or self._is_repairing):
-            # Only once in a row: two daemons without locks must not displace each other at full speed.
+            # Repair only once in a row. Otherwise two daemons that do not share their lock files would
+            # displace each other at full speed.
             self._is_repairing = True
             return True
         self._is_repairing = False
@@ -229,7 +238,7 @@ class Registrar:
         return stable
 
     async def _prepare(self) -> PluginServer | None:
-        """Return a server that is ready to be registered; ``None`` if there can be none."""
+        """Return a running server that is ready to be registered; ``None`` if it cannot be started."""
         if self._prepared is not None and self._prepared.why_outdated(self._watch.directory):
             former, self._prepared = self._prepared, None
             await former.stop(0)
@@ -246,7 +255,7 @@ class Registrar:
         return self._prepared
 
     async def _try_step(self, server: PluginServer, step: Awaitable[None]) -> bool:
-        """Return whether a step on the way to the kubelet worked; the server is stopped if it did not."""
+        """Run one step of a registration, and return whether it succeeded. If it fails, stop the server."""
         try:
             await step
         except PeerError as error:
@@ -259,7 +268,7 @@ class Registrar:
         return True
 
     async def _register(self, kubelet: SocketIdentity) -> PluginServer | None:
-        """Serve and register; return the accepted server, ``None`` when it did not come to that."""
+        """Start a server and register it; return it, or ``None`` if either step fails."""
         server = await self._prepare()
         if server is None:
             return None
@@ -277,6 +286,7 @@ class Registrar:
         return server
 
     async def _hand_over(self, former: PluginServer, server: PluginServer) -> None:
+        """Stop the former server once the kubelet has opened its stream to the new one."""
         try:
             # Before a repair, the kubelet has already left the former server.
             seconds = 0 if self._is_repairing else self._times.handover_seconds
@@ -285,9 +295,9 @@ class Registrar:
             await former.stop(self._times.stop_grace_seconds)
 
     async def _register_unless_socket_lost(self, server: PluginServer, kubelet: SocketIdentity) -> None:
-        """Publish the socket and register it; ``PeerError`` at once when a starting kubelet has deleted it.
+        """Publish the socket, and register it. Raise ``PeerError`` as soon as a starting kubelet deletes it.
 
-        That kubelet would dial it for 10 s before it answers.
+        Otherwise that kubelet would try to connect for 10 s before it responds.
         """
         server.publish()
         registering = asyncio.ensure_future(self._call_register(server, kubelet))
@@ -316,6 +326,7 @@ class Registrar:
             await answer_of(call, what=f"Register {self._handler.resource} at {self._watch.kubelet_path}")
 
     def _why_lost(self, server: PluginServer, kubelet: SocketIdentity, stream_due_at: float) -> str | None:
+        """Return why the server must be replaced and registered again; ``None`` while it is in use."""
         if self._watch.kubelet() not in (None, kubelet):
             return "the kubelet's socket was replaced"
         if outdated := server.why_outdated(self._watch.directory):
@@ -329,5 +340,5 @@ class Registrar:
         return "the kubelet opened no stream" if self._clock() >= stream_due_at else None
 
     async def _pause(self, kubelet: SocketIdentity, seconds: float) -> None:
-        """Wait; a kubelet other than the one that was tried ends the pause."""
+        """Sleep for this time, or until a new kubelet has replaced the socket."""
         await self._watch.wait_for(lambda: self._watch.kubelet() not in (None, kubelet), seconds=seconds)

@@ -1,4 +1,4 @@
-"""Values of ``numaplace.core.model.device`` to device-plugin messages (deviceplugin/v1beta1)."""
+"""Converts the values of ``core.model.device`` to messages of the device plugin API (v1beta1)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from numaplace.adapters.kubelet.constants import HEALTHY, LIST_LIMIT_BYTES, UNHE
 from numaplace.core.model.device import ContainerEdits, Device
 
 _DEVICE_FRAME_BYTES = 6
-"""Tag and length of one device inside the list, at most."""
+"""The most bytes that protobuf adds to each device of the list, for its tag and its length."""
 
 
 def plugin_options() -> pb.DevicePluginOptions:
@@ -18,9 +18,10 @@ def plugin_options() -> pb.DevicePluginOptions:
 
 
 def device_list(devices: Iterable[Device]) -> tuple[pb.ListAndWatchResponse, int]:
-    """Return the message, and how many devices at the end had to be left out of it for the size limit."""
+    """Return the message, and the number of devices that were dropped from its end to fit the size limit."""
     message = pb.ListAndWatchResponse()
-    # Hundreds of devices differ in their ids only: one message for each kind, copied, takes half the time.
+    # Hundreds of devices differ only in their ids. Reusing one message for all devices with the same NUMA
+    # nodes and health halves the time; ``append`` copies it.
     kinds: dict[tuple[tuple[int, ...], bool], pb.Device] = {}
     append = message.devices.append
     for device in devices:
@@ -36,13 +37,16 @@ def device_list(devices: Iterable[Device]) -> tuple[pb.ListAndWatchResponse, int
 
 
 def _topology(nodes: Iterable[int]) -> pb.TopologyInfo | None:
-    """Only where there is some: the kubelet reads -1 and an unknown id as nodes of their own."""
+    """Return ``None`` without a known NUMA node.
+
+    The kubelet would treat the id -1 as a NUMA node of its own.
+    """
     known = [pb.NUMANode(ID=node) for node in nodes if node >= 0]
     return pb.TopologyInfo(nodes=known) if known else None
 
 
 def _truncate(message: pb.ListAndWatchResponse) -> int:
-    """Cut the list to the size limit; return how many devices that costs."""
+    """Shorten the list to the size limit; return the number of dropped devices."""
     size_bytes = kept = 0
     for device in message.devices:
         size_bytes += device.ByteSize() + _DEVICE_FRAME_BYTES
@@ -55,7 +59,7 @@ def _truncate(message: pb.ListAndWatchResponse) -> int:
 
 
 def container_response(edits: ContainerEdits) -> pb.ContainerAllocateResponse:
-    """Return what Allocate answers for one container; ``env_json`` as compact JSON text."""
+    """Return the Allocate response for one container. The values of ``env_json`` become compact JSON."""
     return pb.ContainerAllocateResponse(
         envs={
             **edits.env,

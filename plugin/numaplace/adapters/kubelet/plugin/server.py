@@ -1,4 +1,4 @@
-"""One start of a resource's device-plugin server, on a socket of its own."""
+"""The gRPC server of one resource. Each registration with the kubelet gets a new server and socket."""
 
 from __future__ import annotations
 
@@ -23,25 +23,27 @@ from numaplace.util.errors import PeerError
 _TOKEN_BYTES = 4
 
 STREAMS_SECONDS = 0.5
-"""Time for the streams to end by themselves, once no call is in flight."""
+"""How long a stopping server waits for its streams to end, after the last call has finished."""
 
 
 def socket_path(directory: Path, resource: ResourceName) -> Path:
-    """Return a path for a new start; ``InputError`` when the directory's path leaves no room for it."""
+    """Return a new socket path. Raises ``InputError`` if the directory's path is too long for it."""
     path = directory / socket_name(resource, secrets.token_hex(_TOKEN_BYTES))
     unix_target(_staging_path(path))
     return path
 
 
 def _staging_path(path: Path) -> Path:
+    """Return the socket's path in numaplace's subdirectory, which a starting kubelet does not clear."""
     return path.parent / OWN_FOLDER / path.name
 
 
 class PluginServer:
-    """Serves from ``start`` to ``stop``, once; at ``path`` from ``publish`` on.
+    """Serves from ``start`` to ``stop``, and cannot be started again.
 
-    Until then its socket is where a kubelet that starts does not remove it. ``on_streams`` is called when a
-    stream opens or ends. ``in_front`` is that of ``DevicePluginService``.
+    The socket is created in a subdirectory, where a starting kubelet does not delete it, and ``publish``
+    moves it to ``path``. ``on_streams`` is called when a ListAndWatch stream opens or ends. ``in_front`` is
+    passed to ``DevicePluginService``, which explains it.
     """
 
     def __init__(
@@ -67,7 +69,7 @@ class PluginServer:
 
     @property
     def socket_lost(self) -> bool:
-        """Whether the socket file is no longer there (a starting kubelet removes all sockets)."""
+        """Whether the socket file was removed or replaced. A starting kubelet removes all sockets."""
         found = socket_identity(self.path)
         return found is None or found != self._socket
 
@@ -78,7 +80,10 @@ class PluginServer:
         return "the options changed" if self.options != self._handler.options else ""
 
     async def start(self) -> None:
-        """Serve; ``PeerError`` (code ``UNAVAILABLE``) when the socket cannot be made."""
+        """Start serving.
+
+        Raises ``PeerError`` with the code ``UNAVAILABLE`` if the socket cannot be created.
+        """
         self._service.add_to(self._server)
         staging = _staging_path(self.path)
         try:
@@ -90,14 +95,14 @@ class PluginServer:
         self._socket = socket_identity(staging)
 
     def publish(self) -> None:
-        """Give the socket its name beside the kubelet's; ``PeerError`` if that cannot be."""
+        """Move the socket into the kubelet's directory. Raises ``PeerError`` if that fails."""
         try:
             _staging_path(self.path).rename(self.path)
         except OSError as error:
             raise PeerError(f"{self.path}: {error.strerror or error}", code="UNAVAILABLE") from error
 
     async def idle(self, timeout_seconds: float) -> None:
-        """Return when no call is in flight, after the time limit at last."""
+        """Wait until no call is open, or until the time limit."""
         await self._service.idle(timeout_seconds)
 
     def end_streams(self) -> None:
@@ -106,9 +111,13 @@ class PluginServer:
     async def disconnect_between_calls(
         self, timeout_seconds: float, divert: Callable[[], Awaitable[bool]]
     ) -> None:
-        """End the streams when the kubelet is unlikely to call (``drain_between_calls``)."""
+        """End the streams when the kubelet is unlikely to call, and then stop the server.
+
+        ``DevicePluginService.drain_between_calls`` explains the arguments.
+        """
         await self._service.drain_between_calls(timeout_seconds, divert)
-        # The kubelet calls here until it has seen the stream's end: a stopped server would fail those calls.
+        # The kubelet keeps calling until it has seen the stream's end. A stopped server would fail those
+        # calls.
         await self.idle(STREAMS_SECONDS)
         await self._server.stop(STREAMS_SECONDS)
 
@@ -127,13 +136,14 @@ class PluginServer:
 
         await self._service.drain_between_calls(timeout_seconds, begin_to_stop)
         await asyncio.gather(*stopping)
-        # The streams have ended, so only a call can delay this. A starved daemon needs long to respond.
+        # The streams have ended, so only an open call can delay this. It gets the whole time limit, because a
+        # daemon that has to wait for a CPU responds slowly.
         await self._server.stop(timeout_seconds)
 
     async def stop(self, grace_seconds: float) -> None:
-        """Let calls in flight finish, end the streams without a message, remove the socket.
+        """Let open calls finish, end the streams without another message, and remove the socket.
 
-        A cancellation takes effect afterwards, so at most ``grace_seconds`` later.
+        If the task is cancelled, these steps are still completed, which takes at most ``grace_seconds``.
         """
         try:
             await to_the_end(self._finish_calls_and_stop(grace_seconds))
@@ -143,8 +153,8 @@ class PluginServer:
                     path.unlink()
 
     async def _finish_calls_and_stop(self, grace_seconds: float) -> None:
-        # The streams end last: when one does, the kubelet closes the connection, and with it every call. And
-        # grpcio cancels calls that have arrived and were not given to us yet.
+        # Wait for the calls first. When a stream ends, the kubelet closes the connection, which cancels its
+        # calls. A stopping grpcio server also cancels the calls that it has not yet passed to the service.
         await self.idle(grace_seconds)
         self._service.drain()
         await self._server.stop(min(grace_seconds, STREAMS_SECONDS))

@@ -1,15 +1,18 @@
-"""The device-plugin service (deviceplugin/v1beta1) of one resource: translates, and decides nothing.
+"""The gRPC service of the device plugin API (v1beta1) for one resource.
 
-What a kubelet does with errors decides how they are treated here (kubelet ``cm/devicemanager``):
+A ``PluginHandler`` makes the decisions.
 
-- GetPreferredAllocation: an error fails the pod's admission although every device would do. So there is
-  none: whatever goes wrong, the answer is a valid one (``preference.fallback``), and ``on_error`` is called.
-- Allocate: an error fails the pod, an empty answer starts a container without its device. The handler should
-  therefore answer for devices that have just gone, too, and raise only for ids that it does not know: that
-  error reaches the kubelet, with its gRPC code. The handler gets the request of one container as it came, and
-  its reply is passed on, both with fields that are not known here.
-- ListAndWatch: an empty list removes the resource, the end of a stream only marks it unhealthy until the next
-  registration. So a stream that ends for our reasons ends without another message.
+Errors are handled according to their effect in the kubelet (``cm/devicemanager``):
+
+- GetPreferredAllocation: an error rejects the pod, although any available device would work. So after a
+  failure, the service calls ``on_error``, and still sends a valid response (``preference.fallback``). The
+  only exception is ``PodRefusedError``, with which the handler rejects a pod on purpose.
+- Allocate: an error rejects the pod, and an empty response starts a container without its device. The handler
+  should therefore also respond for devices that have just disappeared, and raise only for unknown ids. Its
+  error reaches the kubelet with its gRPC code. Requests and responses keep fields that numaplace does not
+  know.
+- ListAndWatch: an empty list removes the resource, whereas the end of a stream only marks its devices as
+  unhealthy until the next registration. So when numaplace ends a stream, it sends no further message.
 """
 
 from __future__ import annotations
@@ -48,20 +51,20 @@ __all__ = [
 ]
 
 ErrorCallback = Callable[[str, Exception], None]
-"""Gets (RPC name, exception) of everything that was caught here."""
+"""Is called with the RPC's name and the exception, for each error that the service catches."""
 
 Prefer = Callable[[Ids, Sequence[DeviceId], int], Awaitable[Sequence[DeviceId]]]
-"""Gets available ids, must-include and a size; returns so many distinct ids, with must-include among them."""
+"""Takes the available ids, the must-include ids and a size; returns that many ids, including must-include."""
 
 PREFERRED_LIMIT_SECONDS = 60.0
-"""The last resort: above the handler's own limits, 10 s for its deadline and 45 s for vendors' plugins."""
+"""A safety limit above the handler's own: at most 10 s for its deadline, and 45 s for vendor plugins."""
 
 QUIET_SECONDS = 0.1
-"""A server is idle when no call has ended for so long: others may have arrived with that one."""
+"""A server is idle this long after its last call, because further calls may already be on their way."""
 NO_PODS_SECONDS = 1.0
-"""After so long without a call, no burst of pods is under way."""
+"""After this long without a call, the kubelet is assumed not to be admitting a burst of pods."""
 LAST_CALL_SECONDS = 12.0
-"""How long a server that leaves waits for a slow call. The chart's pod has 15 s to terminate."""
+"""How long a stopping server waits for a slow call. The chart's pod has 15 s to terminate."""
 
 _SERVICE = pb.DESCRIPTOR.services_by_name["DevicePlugin"].full_name
 _LOG = logging.getLogger(__name__)
@@ -70,14 +73,17 @@ _Context = aio.ServicerContext[Any, Any]
 
 
 class PluginHandler(Protocol):
-    """Decides for one resource. Called on the event loop, by several RPCs at a time."""
+    """Makes the decisions for one resource. It is called on the event loop, by several RPCs at a time.
+
+    ``board`` has the device list to publish. Each ListAndWatch stream runs within ``following``.
+    """
 
     @property
     def resource(self) -> ResourceName: ...
 
     @property
     def options(self) -> pb.DevicePluginOptions:
-        """What Register and GetDevicePluginOptions tell the kubelet; it uses the latter."""
+        """The options for Register and GetDevicePluginOptions. The kubelet uses the latter."""
 
     @property
     def board(self) -> DeviceListBroadcaster: ...
@@ -85,20 +91,21 @@ class PluginHandler(Protocol):
     def following(self) -> AbstractContextManager[StreamCursor]: ...
 
     def begin_preference(self) -> Prefer:
-        """Note that a GetPreferredAllocation has begun; return what answers its request when it is here."""
+        """Note that a GetPreferredAllocation call has begun; return the function that handles its request."""
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
-        """Return what the request's one container gets with its devices; what it raises fails the pod."""
+        """Return the response to a request for a single container. An exception rejects the pod."""
 
     async def pre_start(self, request: pb.PreStartContainerRequest) -> pb.PreStartContainerResponse:
-        """Prepare these devices for a container; what it raises fails the container's start."""
+        """Prepare these devices for a container. An exception fails the container's start."""
 
 
 class DevicePluginService:
-    """Serves one start of a resource's server. ``on_streams`` gets the number of open streams.
+    """The service of one gRPC server. ``on_streams`` is called with the number of open ListAndWatch streams.
 
-    A server with ``in_front`` stands in front of another endpoint. It awaits that function before it sends
-    its options. It sends no list, because the kubelet would take it in place of the other endpoint's.
+    ``in_front`` is given if a vendor plugin stays registered for the same resource (``front``). The service
+    then awaits that function before it sends its options. It sends no device list, because that would replace
+    the plugin's list in the kubelet.
     """
 
     def __init__(
@@ -122,10 +129,11 @@ class DevicePluginService:
         self._divert: Callable[[], Awaitable[bool]] | None = None
 
     def add_to(self, server: aio.Server) -> None:
-        """Have the server answer with this service.
+        """Add the service's methods to the server.
 
-        GetPreferredAllocation is taken as a stream of one request, which is the same on the wire. gRPC then
-        reports the call before it reads the request, and the handler uses that time.
+        GetPreferredAllocation is declared as a stream of one request, which is the same on the wire. gRPC
+        then reports the call before it reads the request, and the handler uses that time to request the
+        node's state.
         """
         unary = grpc.unary_unary_rpc_method_handler
         methods: list[tuple[Any, Any, type[Message]]] = [
@@ -143,23 +151,24 @@ class DevicePluginService:
         server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(_SERVICE, handlers),))
 
     def drain(self) -> None:
-        """End all streams, and those that still open, without another message."""
+        """End all open streams without another message. Streams that open later end at once."""
         self._draining = True
         self._handler.board.wake()
 
     async def drain_between_calls(
         self, timeout_seconds: float, divert: Callable[[], Awaitable[bool]]
     ) -> None:
-        """End the streams when the kubelet is least likely to call, because it then cancels its calls.
+        """End the streams when the kubelet is least likely to call, because it then cancels its open calls.
 
-        While pods arrive, that is right after an Allocate: the kubelet writes its checkpoint next. A pause
-        like the recent pauses is no sign, because the next pod ends it.
+        While pods arrive, the best moment is right after an Allocate response, when the kubelet writes its
+        checkpoint. ``divert`` is awaited before each such response. If it returns false, the streams end with
+        that response. If it returns true, the next pods may go to another endpoint, and the streams stay
+        open.
 
-        ``divert`` is awaited before the response to each Allocate. It returns whether the next pods may go to
-        another endpoint. In that case the streams stay open until the calls pause.
-
-        ``timeout_seconds`` limits the search for such a moment. A call that is open then would fail its pod,
-        so it has until ``LAST_CALL_SECONDS``, as has the Allocate that follows a preference.
+        The streams also end after a pause without calls. That pause must be twice as long as the recent
+        pauses, because a shorter one may be only the gap before the next pod. After ``timeout_seconds``, a
+        pause of ``NO_PODS_SECONDS`` is enough. So an open call, and the Allocate that follows a
+        GetPreferredAllocation, can still finish. After ``LAST_CALL_SECONDS``, the streams end in any case.
         """
         clock, calls = asyncio.get_running_loop().time, self._calls
         self._divert, began = divert, clock()
@@ -173,7 +182,7 @@ class DevicePluginService:
         self.drain()
 
     async def idle(self, timeout_seconds: float) -> None:
-        """Return when no call is in flight and none has come for a moment; after the time limit at last."""
+        """Wait until no call has been open for ``QUIET_SECONDS``, or until the time limit."""
         clock = asyncio.get_running_loop().time
         calls = self._calls
         calls.last_ended_at = clock()
@@ -191,9 +200,9 @@ class DevicePluginService:
     async def ListAndWatch(  # noqa: N802
         self, request: pb.Empty, context: _Context
     ) -> AsyncIterator[pb.ListAndWatchResponse]:
-        """Send the full list at once, then each changed one, until the kubelet or ``drain`` ends it.
+        """Send the device list at once and after each change, until the kubelet or ``drain`` ends the stream.
 
-        What was yielded has been written when the generator resumes: then the cursor is updated.
+        gRPC resumes the generator after it has written a message, so the cursor is updated at that point.
         """
         with self._counted_stream(), self._handler.following() as cursor:
             sent: pb.ListAndWatchResponse | None = None
@@ -215,7 +224,7 @@ class DevicePluginService:
     async def GetPreferredAllocation(  # noqa: N802
         self, _requests: object, context: _Context
     ) -> pb.PreferredAllocationResponse:
-        """Return one response per container request; an error only for a pod that is to be refused."""
+        """Return one response for each container request. Only a deliberate rejection returns an error."""
         try:
             with self._calls:
                 prefer = self._begin_preference()
@@ -243,7 +252,7 @@ class DevicePluginService:
             response.MergeFrom(other)
         if is_last and not self._calls.count:
             self._divert = None
-            # The response is written in this step of the loop, the streams' ends in a later one.
+            # The response is written in this iteration of the event loop, and the streams end in a later one.
             self.drain()
         return response
 
@@ -266,14 +275,16 @@ class DevicePluginService:
     async def _preferred(
         self, prefer: Prefer, request: pb.ContainerPreferredAllocationRequest
     ) -> Sequence[DeviceId]:
-        # A slice copies them all in one call: there may be hundreds.
+        # There may be hundreds of ids. A slice copies them in one call, which is faster than iterating.
         available = cast(Ids, frozenset(request.available_deviceIDs[:]))
         must_include = cast(list[DeviceId], request.must_include_deviceIDs[:])
         size = request.allocation_size
         try:
             return await self._checked_preference(prefer, available, must_include, size)
         except asyncio.CancelledError as error:
-            # Cancelled by the kubelet, or only something that the handler waited for was (a closed channel)?
+            # If the kubelet has cancelled the call, pass that on. Otherwise only something that the handler
+            # awaited was cancelled, such as a call on a closed channel, and the kubelet still needs a
+            # response.
             if being_cancelled():
                 raise
             self._report_error(
@@ -288,7 +299,10 @@ class DevicePluginService:
     async def _checked_preference(
         self, prefer: Prefer, available: Ids, must_include: Sequence[DeviceId], size: int
     ) -> Sequence[DeviceId]:
-        """Return the handler's answer; raise for a request without one, and for a wrong or late answer."""
+        """Return the handler's response.
+
+        Raise if the request is invalid, or the response is invalid or late.
+        """
         resource = self._handler.resource
         if problem := request_problem(available, must_include, size):
             raise PeerError(f"{resource}: {problem}", code="INVALID_ARGUMENT")
@@ -299,14 +313,17 @@ class DevicePluginService:
         return response
 
     async def _next_list(self, current: DeviceList | None) -> DeviceList:
-        """Return the next list to send: at once for a new stream, any one when draining comes first."""
+        """Return the current list for a new stream.
+
+        Otherwise wait until the list changes, or ``drain`` is called.
+        """
         board = self._handler.board
         if current is None:
             return board.current
         return await board.wait_change(current.version, ended=lambda: self._draining)
 
     def _cached_message(self, devices: DeviceList) -> pb.ListAndWatchResponse:
-        """Return the message, which all streams share."""
+        """Return the list's message. It is built once, and all streams share it."""
         if self._last_message is None or self._last_message[0] is not devices:
             self._last_message = devices, self._render(devices)
         return self._last_message[1]
@@ -325,7 +342,7 @@ class DevicePluginService:
         await context.abort(code, f"{self._handler.resource}: {error}")
 
     def _report_error(self, method: str, error: Exception) -> None:
-        """Call ``on_error``; a report that fails must not become the kubelet's error."""
+        """Call ``on_error``. If that fails too, the failure is logged, and does not reach the kubelet."""
         try:
             self._on_error(method, error)
         except Exception:  # noqa: BLE001 - logged
@@ -343,7 +360,10 @@ class DevicePluginService:
 
 
 class _CallsInFlight:
-    """Each call enters it."""
+    """A context manager around each call.
+
+    It counts the open calls, and keeps the recent pauses between calls.
+    """
 
     def __init__(self) -> None:
         self.count = 0
@@ -360,7 +380,7 @@ class _CallsInFlight:
 
 
 def _per_container(request: pb.AllocateRequest) -> Iterator[pb.AllocateRequest]:
-    """Yield the request once per container, each with that one only."""
+    """Yield one copy of the request for each container, with only that container's request in it."""
     if len(request.container_requests) == 1:
         yield request
         return

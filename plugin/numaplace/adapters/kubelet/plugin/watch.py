@@ -1,7 +1,7 @@
-"""Watching a device-plugin directory: the kubelet comes, goes and restarts, and deletes our sockets.
+"""Watches the kubelet's device plugin directory, to notice when the kubelet restarts or deletes our sockets.
 
-inotify wakes at once; a check every second covers what it cannot see. Either only wakes the waiters, who read
-the files themselves and compare with what they have already acted on.
+inotify reports changes at once, and a poll every second covers those that it misses. Both only wake the
+waiting tasks, each of which then checks the files for its own condition.
 """
 
 from __future__ import annotations
@@ -25,11 +25,14 @@ from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 _T = TypeVar("_T")
 
 _TEMPORARY_PREFIX = "."
-"""The kubelet writes each checkpoint to such a file, and renames it (``writeFile`` in ``util/store``)."""
+"""The kubelet writes each checkpoint to a temporary file with this prefix, and then renames the file.
+
+See ``writeFile`` in its ``util/store``.
+"""
 
 
 class SocketWatch:
-    """One watcher of a directory, shared by all resources. Nothing wakes unless ``run`` is running."""
+    """The watcher of the directory, which all resources share. It notices changes only while ``run`` runs."""
 
     def __init__(
         self,
@@ -49,6 +52,7 @@ class SocketWatch:
         self._channels: dict[SocketIdentity, tuple[int, aio.Channel]] = {}
 
     def kubelet(self) -> SocketIdentity | None:
+        """Return the identity of the kubelet's socket, which each restart changes; ``None`` without one."""
         return socket_identity(self.kubelet_path)
 
     def move(self, directory: Path) -> None:
@@ -60,15 +64,17 @@ class SocketWatch:
             self.notify()
 
     def notify(self) -> None:
+        """Make all waiting tasks check their conditions again."""
         self._changed.notify()
 
     async def until(
         self, condition: Callable[[], _T | None], *, due: Callable[[], bool] = lambda: True
     ) -> _T:
-        """Return the first value other than ``None`` of the condition, tried now and whenever things change.
+        """Wait until ``condition`` returns a value other than ``None``, and return that value.
 
-        It is also tried every ``poll_seconds`` if ``due`` returns true, so it may depend on time. It should
-        cost a few ``stat``.
+        The condition is checked at once, and after each change. While ``due`` returns true, it is also
+        checked every ``poll_seconds``, so it may depend on the time. It should cost no more than a few
+        ``stat`` calls.
         """
         self._due.append(due)
         try:
@@ -83,7 +89,10 @@ class SocketWatch:
                 await self.until(lambda: condition() or None)
 
     def next_checkpoint(self) -> Callable[[], Awaitable[object]]:
-        """Return a wait for a checkpoint that begins after this call. Without inotify, it may never end."""
+        """Return a function that waits until the kubelet has begun to write a new checkpoint after this call.
+
+        Without inotify, that wait may never end.
+        """
         before = _checkpoint_inodes(self.directory)
         return partial(
             self._checkpoint_begun.until, lambda: _checkpoint_inodes(self.directory) - before or None
@@ -91,9 +100,10 @@ class SocketWatch:
 
     @asynccontextmanager
     async def connected(self, kubelet: SocketIdentity) -> AsyncIterator[aio.Channel]:
-        """Yield a channel to the kubelet: one for all resources that register at the moment.
+        """Yield a channel to the kubelet, which all resources that are registering at this time share.
 
-        After its start each pod that comes before them is refused, and most of their time is connecting.
+        Connecting takes most of a registration's time, and a restarted kubelet rejects pods until their
+        resources have registered.
         """
         users, channel = self._channels.get(kubelet) or (0, open_channel(self.kubelet_path))
         self._channels[kubelet] = users + 1, channel
@@ -111,14 +121,15 @@ class SocketWatch:
         while True:
             self._directories.follow(self.directory, self._file_changed)
             stamp = (_directory_stamp(self.directory), self.kubelet())
-            # Twice after a change: a second change within one tick of the file system's clock has its time.
+            # Notify in two polls after a change. A second change within the same tick of the file system's
+            # clock leaves the timestamp as it is.
             if not stamp == last == before_last or any(due() for due in self._due):
                 self.notify()
             last, before_last = stamp, last
             await asyncio.sleep(self._poll_seconds)
 
     def _file_changed(self, name: str) -> None:
-        """Wake ``until`` for sockets only: the kubelet rewrites its checkpoint here at every allocation."""
+        """Wake ``until`` only for sockets, because the checkpoint changes here with every allocation."""
         if name.startswith(_TEMPORARY_PREFIX):
             self._checkpoint_begun.notify()
         if not name or name.endswith(".sock") or name == self.kubelet_path.name:
@@ -126,7 +137,7 @@ class SocketWatch:
 
 
 def _checkpoint_inodes(directory: Path) -> frozenset[int]:
-    """Return the inodes of the checkpoint and its drafts. Each write adds an inode before its slow fsync."""
+    """Return the inodes of the checkpoint and its temporary files. A write adds one before its slow fsync."""
     try:
         with os.scandir(directory) as entries:
             return frozenset(
