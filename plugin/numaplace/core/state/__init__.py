@@ -1,1 +1,14 @@
-"""The allocations on each NUMA node, from PodResources and the daemon's own Allocate responses."""
+"""The allocations on each NUMA node, from PodResources and the daemon's own Allocate responses.
+
+``node_state`` is the entry point for decisions, and ``view`` for reports. The terms:
+
+- A *List* is a response of the kubelet's PodResources List. It shows the devices, exclusive CPUs and memory
+  of each app container and sidecar, but no init containers.
+- A *grant* is one of numaplace's responses to Allocate. It is *in flight* until a List shows its devices.
+- The kubelet *offers* the available devices of a GetPreferredAllocation call, which proves that they are
+  free.
+- A *mask* is a set of NUMA nodes, with one bit for each.
+
+A call names no pod. ``admission`` finds the pods that may be under admission, and ``attribution`` narrows
+them down by their specs. The result for placement is a ``requester``, with a ``snapshot`` of the node.
+"""

@@ -1,15 +1,17 @@
 """Infers which pod is under admission, because GetPreferredAllocation does not name it.
 
-The kubelet admits one pod at a time, and lists it in PodResources first (``HandlePodAdditions``). It admits
-the containers in order, init containers first (``allocateAlignedResources``). Each container gets its devices
-in random order of resources, then exclusive CPUs, then memory (``AddHintProvider``). Therefore:
+The kubelet admits one pod at a time, and shows it in the PodResources List before it allocates anything
+(``HandlePodAdditions``). It admits the containers in order, init containers first
+(``allocateAlignedResources``). Each container gets its devices in random order of resources, then exclusive
+CPUs, then memory (``AddHintProvider``). Therefore:
 
 1. When a new pod appears in a List, all pods of the previous List have finished admission.
 2. Until a new pod appears, the pod under admission stays the same.
-3. A container has finished if it has exclusive CPUs or memory, or if a later container holds anything.
-4. A container does not request a resource that it already holds.
+3. A container has finished if it has exclusive CPUs or memory, or if a later container has any resource.
+4. The kubelet does not call for a resource that the container already has.
 
-Several pods may appear at once, and init containers are not listed, so there may be several candidates.
+Several pods may appear at once, and init containers are not listed, so there may be several candidates. A
+*grant* is one of numaplace's responses to Allocate (``ledger``). The latest one helps to choose among them.
 """
 
 from __future__ import annotations
@@ -34,18 +36,21 @@ class UnderAdmission:
 
     @property
     def pod(self) -> PodUse | None:
+        """The pod under admission, if only one is possible."""
         return self.possible[0] if len(self.possible) == 1 else None
 
 
 def partly_allocated_container(
     admission: UnderAdmission, resource: ResourceName, *, latest: Grant | None = None
 ) -> ContainerUse | None:
-    """Return the requesting container if it already holds devices, else ``None``.
+    """Return the container of a call for ``resource``, if the List shows it with other devices.
 
-    The container is the last one that holds anything, if it is not done by the rules above (so it holds no
-    exclusive CPUs). When others follow it, the request may be of one of them, and List does not show which:
-    then the answer is ``None``, unless ``latest``, our latest grant, is in that container. Should it be of a
-    later container after all, that one follows its own pod's node, which costs spread, not admission.
+    This needs no spec. The result is the last container that has any resource, unless rules 3 and 4 exclude
+    it. If other containers follow it, the call may also be for one of them. It is then returned only if it
+    has the devices of the ``latest`` grant.
+
+    If the call is for a later container after all, that container's devices follow those of the earlier one.
+    This may spread the pod less than the strategy would, but it rejects no pod.
     """
     pod = admission.pod
     last = -1 if pod is None else last_allocated_index(pod)
@@ -61,18 +66,19 @@ def partly_allocated_container(
 
 @dataclass(frozen=True, slots=True)
 class AdmissionLog:
-    """Tracks which pods have finished admission.
+    """Tracks which pods have finished admission; they are ``complete``.
 
     Pass every List, in the order of the calls. Start a new log when the kubelet restarts, because it admits
-    all pods again. List has no UIDs, so a pod that is recreated between two Lists is detected only if its
-    predecessor held resources.
+    all pods again. A List has no UIDs, so a pod that is recreated between two Lists is detected only if its
+    predecessor had resources.
     """
 
     complete: frozenset[PodKey] = frozenset()
     _decided_at_seconds: float | None = None
+    """The time of the first decision since a new pod last appeared."""
 
     def after_list(self, change: ListChange) -> AdmissionLog:
-        """Note a List. Pods that are new in it make all others complete; pods that are gone are forgotten."""
+        """Note a List. If it has a new pod, all other pods are complete. Pods that are gone are forgotten."""
         pods = change.pods
         if not pods:
             return self
@@ -83,10 +89,11 @@ class AdmissionLog:
     def admission_for(
         self, entries: Entries, resource: ResourceName, *, latest: Grant | None = None
     ) -> UnderAdmission:
-        """Return the pods that may have sent the request, given our latest grant (``Ledger``).
+        """Return the pods for which the kubelet may be calling about this resource.
 
-        If the grant was made since a decision after which no new pod has appeared, it can only be for the pod
-        still under admission: of several candidates, the one that holds it is the one.
+        ``latest`` is the latest grant. If it followed a decision, and no new pod has appeared since that
+        decision, then its pod is still under admission (rule 2). So if exactly one candidate has its devices,
+        that is the pod.
         """
         unfinished = (pod for key in entries.keys() - self.complete for pod in entries[key])
         possible = tuple(pod for pod in unfinished if may_request(pod, resource))
@@ -97,7 +104,7 @@ class AdmissionLog:
         return UnderAdmission(possible)
 
     def decided(self, admission: UnderAdmission, entries: Entries, *, now_seconds: float) -> AdmissionLog:
-        """Note a decision on the List observed last. If the pod is known, all others are complete."""
+        """Note a decision that was based on the latest List. If its pod is known, all others are complete."""
         complete = self.complete
         if admission.pod is not None:
             complete = frozenset(entries).difference((admission.pod.key,))
@@ -106,7 +113,7 @@ class AdmissionLog:
 
 
 def may_request(pod: PodUse, resource: ResourceName) -> bool:
-    """Return whether some container of the pod can still ask; a pod listed without containers can."""
+    """Return whether the kubelet may still call for a container of the pod. It may if none is listed."""
     last = last_allocated_index(pod)
     if last < len(pod.containers) - 1 or last < 0:
         return True
@@ -114,7 +121,7 @@ def may_request(pod: PodUse, resource: ResourceName) -> bool:
 
 
 def last_allocated_index(pod: PodUse) -> int:
-    """Return the index of the last container that holds anything, else -1: those before it are done."""
+    """Return the index of the last container that has any resource, or -1. Earlier ones have finished."""
     for index in range(len(pod.containers) - 1, -1, -1):
         container = pod.containers[index]
         if container.devices or has_cpus_or_memory(container):
@@ -123,7 +130,7 @@ def last_allocated_index(pod: PodUse) -> int:
 
 
 def has_cpus_or_memory(container: ContainerUse) -> bool:
-    """Return whether the container has exclusive CPUs or memory, which come after its devices."""
+    """Return whether the container has exclusive CPUs or memory, and therefore also all of its devices."""
     return bool(container.cpus) or any(block.size_bytes > 0 for block in container.memory)
 
 

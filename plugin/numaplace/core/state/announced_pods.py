@@ -1,4 +1,8 @@
-"""Pods that the API server has bound to the node, and that the kubelet may admit at any moment."""
+"""Finds the pods that the API server has bound to the node, and that the kubelet may admit at any moment.
+
+A pod is *announced* when the API server first reports it on this node. It is *coming* until a later
+PodResources List shows it.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +17,12 @@ from numaplace.core.state.list_change import ListChange
 
 @dataclass(frozen=True, slots=True)
 class AnnouncedPods:
-    """Records when each pod was announced: an earlier List may contain an older pod of the same name."""
+    """Records when each pod was announced, because an earlier List may have an older pod of the same name."""
 
     _announced: Mapping[PodKey, tuple[PodUid, float]] = field(default_factory=dict)
+    """Each pod's UID, and the time of its announcement in seconds."""
     _listed: Mapping[PodKey, PodUid] = field(default_factory=dict)
+    """The UIDs of the pods that a List has shown since their announcement."""
     _kubelet_lost_at: float = float("-inf")
 
     @property
@@ -24,10 +30,11 @@ class AnnouncedPods:
         return frozenset(self._announced)
 
     def forgotten(self, *, now_seconds: float) -> AnnouncedPods:
-        """Forget who was listed: a kubelet that has just started admits all pods again."""
+        """Forget which pods were listed, because a restarted kubelet admits all pods again."""
         return AnnouncedPods(self._announced, {}, now_seconds)
 
     def announced(self, specs: Specs, *, now_seconds: float) -> AnnouncedPods:
+        """Note the API server's current pods."""
         before = self._announced
         since = {
             key: before[key] if key in before and before[key][0] == pod.uid else (pod.uid, now_seconds)
@@ -48,10 +55,10 @@ class AnnouncedPods:
         return replace(self, _listed={**self._listed, **shown})
 
     def coming(self, specs: Specs, change: ListChange, *, moving: Collection[PodKey] = ()) -> tuple[Pod, ...]:
-        """Return the pods that this List does not show yet, and those that are ``moving`` in it.
+        """Return the pods that no List has shown yet, and the ``moving`` ones, whose entries still change.
 
-        One that a List has shown before has ended, even if the API server, which may be unreachable, has not
-        reported it yet.
+        A pod that was listed before, and is missing now, is not coming: it has ended. The API server may not
+        have reported that yet, for example because it is unreachable.
         """
 
         def is_coming(key: PodKey) -> bool:

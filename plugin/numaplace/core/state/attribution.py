@@ -1,8 +1,8 @@
 """Uses pod specs to identify the container for which the kubelet calls the device plugin.
 
-``core.state.admission`` supplies the candidate pods. A candidate remains if it has a container that is still
-to be admitted and requests this number of devices. If several remain and all make the same request, the
-request is known although the pod is not.
+``core.state.admission`` supplies the candidate pods from the PodResources List. A candidate remains if it has
+a container that is still to be admitted and requests this number of devices. If several remain and all make
+the same request, the request is known although the pod is not.
 
 Specs may be slightly older or newer than the List. A pod without a spec remains a candidate. If no candidate
 matches, the specs are ignored. A pod that was just recreated is matched with its predecessor's spec.
@@ -31,16 +31,19 @@ from numaplace.core.state.admission import (
 class Specs:
     """The specs of the node's pods that have not terminated, from the kubelet or the API server.
 
-    Terminated pods are also absent from List (``ended_pods``), so an entry with such a name is a new pod.
-    ``initialized`` are the pods with init containers whose app containers are known to have started.
-    ``lists`` counts the API server's lists. Pods that came after the last are in the order of their bindings.
-    ``dropped`` counts the pods that are left out for their size.
+    Terminated pods are also absent from the List (``ended_pods``), so an entry with such a name is a new pod.
     """
 
     pods: Mapping[PodKey, Pod] = field(default_factory=dict)
     initialized: Collection[PodKey] = ()
+    """The pods with init containers whose app containers are known to have started."""
     lists: int = field(default=0, compare=False)
+    """How often the API server has listed all pods.
+
+    Pods added since then are in the order of their bindings.
+    """
     dropped: int = field(default=0, compare=False)
+    """The number of pods that are left out because they are too large."""
 
 
 NO_SPECS = Specs()
@@ -49,20 +52,29 @@ _NOTHING: Amounts = {}
 
 @dataclass(frozen=True, slots=True)
 class Attribution:
-    """The container behind a call. ``pod``, ``container`` and ``request`` are ``None`` if unknown.
+    """The pod and container for which the kubelet makes a call, as far as the List and the specs show them.
 
-    ``request`` is the container's ``amounts_of``. ``rest`` omits the resources that it already holds, and the
-    resource of the call. If it may be an init container, ``later`` has the largest limits of the following
-    containers (``None``: unknown). ``likely`` names the container that will probably keep the devices.
+    ``pod``, ``container`` and ``request`` are ``None`` if they are not known.
     """
 
     admission: UnderAdmission
+    """The List entries of the remaining candidates."""
     pod: Pod | None = None
     container: str | None = None
     request: Amounts | None = None
+    """All devices, exclusive CPUs and memory that the container requests (``amounts_of``)."""
     pending: Amounts = field(default_factory=dict)
+    """The ``request`` without the call's resource, and without those that the container already has."""
     later: Amounts | None = None
+    """If the call may be for an init container, the largest limits of the containers that follow it.
+
+    Those containers may reuse its devices. It is empty for other containers, and ``None`` if not known.
+    """
     likely_container: str = ""
+    """The container that will probably keep the devices.
+
+    It is the first matching sidecar or app container, or else the first matching init container.
+    """
 
     @property
     def pod_key(self) -> PodKey | None:
@@ -71,7 +83,10 @@ class Attribution:
         return listed.key if listed else None
 
     def with_claimed(self, claimed: Collection[DeviceBlock]) -> Attribution:
-        """Count claimed devices as requested and held. An extended resource may be served by a claim."""
+        """Count devices from DRA claims as requested and allocated.
+
+        A claim may serve an extended resource.
+        """
         amounts = {name: len(ids) for name, ids in ids_by_resource(claimed).items()}
         return replace(
             self,
@@ -82,6 +97,8 @@ class Attribution:
 
 @dataclass(frozen=True, slots=True)
 class _Match:
+    """A container for which the kubelet may be calling. ``use`` is its List entry, if it has one."""
+
     pod: Pod
     container: Container
     use: ContainerUse | None
@@ -92,7 +109,7 @@ class _Match:
 
     @property
     def later(self) -> Amounts:
-        """What is requested by containers that have to take over what this init container holds."""
+        """The largest limits of the following containers, which may reuse this init container's devices."""
         in_order = self.pod.in_order
         return reduce(
             _larger, (one.limits for one in in_order[in_order.index(self.container) + 1 :]), _NOTHING
@@ -107,7 +124,11 @@ def attribute(
     specs: Specs,
     is_preference: bool = False,
 ) -> Attribution:
-    """``is_preference``: the call is GetPreferredAllocation, which the kubelet skips for reused devices."""
+    """Find the container of a call for ``size`` devices, among the pods under admission.
+
+    ``is_preference`` is true for GetPreferredAllocation, and false for Allocate. The kubelet skips the former
+    for reused devices, which rules out more containers.
+    """
     unknown: list[PodUse] = []
     matches: list[tuple[PodUse, _Match]] = []
     for use in admission.possible:
@@ -127,11 +148,12 @@ def attribute(
     likely_container = min(found, key=lambda match: match.container.kind is ContainerKind.INIT).container.name
     is_next = found[0].use is not None or found[0].container.kind is ContainerKind.INIT
     if is_preference and admission.pod is not None and is_next:
-        # Later containers of this size call once it is listed with its devices, or reuse an init container's.
+        # The call is for the first match. A later container of this size either reuses an init container's
+        # devices without a call, or gets its call when the List shows the first match with its devices.
         del found[1:]
     requests = [amounts_of(match.pod, match.container) for match in found]
     request = requests[0] if all(one == requests[0] for one in requests) else None
-    # What comes after a pod's first init container includes what comes after the others.
+    # Only each pod's first init container is needed, because all later containers follow it too.
     first_init = {
         match.pod.key: match for match in reversed(found) if match.container.kind is ContainerKind.INIT
     }
@@ -154,7 +176,7 @@ def _larger(a: Amounts, b: Amounts) -> Amounts:
 
 
 def attributed_container(attribution: Attribution) -> ContainerUse | None:
-    """Return the known container as listed, without devices if it is not; ``None`` if it is not known."""
+    """Return the container's List entry, or an empty one if it is not listed; ``None`` if it is unknown."""
     pod, name = attribution.admission.pod, attribution.container
     if pod is None or name is None:
         return None
@@ -162,6 +184,7 @@ def attributed_container(attribution: Attribution) -> ContainerUse | None:
 
 
 def may_still_request(use: PodUse, resources: Collection[ResourceName], *, specs: Specs) -> bool:
+    """Return whether the kubelet may still call for one of these resources for a container of the pod."""
     spec = specs.pods.get(use.key)
     if spec is None or not _agrees_with_spec(use, spec):
         return any(may_request(use, resource) for resource in resources)
@@ -178,15 +201,16 @@ def may_hold_unlisted(use: PodUse, resource: ResourceName, *, besides: Ids, spec
 
 
 def _agrees_with_spec(use: PodUse, spec: Pod) -> bool:
+    """Return whether the spec has all listed containers. Otherwise it belongs to another pod of that name."""
     return {one.name for one in use.containers} <= {one.name for one in spec.in_order}
 
 
 def _matches(use: PodUse, spec: Pod, resource: ResourceName, size: int | None) -> Iterator[_Match]:
-    """Yield the containers that can have sent the request: none before one that holds something, none done.
+    """Yield the pod's containers that request ``size`` devices of the resource, and may not have them yet.
 
-    ``size`` is how many they request; ``None``: any number.
-
-    Init containers are not listed, so a done one cannot be distinguished from one to come.
+    ``None`` stands for any size. The containers before the last one with any resource have finished
+    admission, and are skipped. Init containers are not listed, so until a later container has a resource, a
+    finished init container is still yielded.
     """
     listed = {one.name: one for one in use.containers}
     last = last_allocated_index(use)

@@ -1,4 +1,7 @@
-"""The node's capacity by set of NUMA nodes. It does not change from one List to the next."""
+"""The node's capacity by NUMA node. Unlike the allocations, it rarely changes, so it is computed separately.
+
+A *mask* is a set of NUMA nodes, with one bit for each. *Foreign* devices are those of other device plugins.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +17,11 @@ from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.usage import DeviceState
 
 ALL_NODES = (1 << MAX_NODE + 1) - 1
-"""The mask of every node id that a mask can hold."""
+"""The mask with all possible NUMA node ids."""
 
 
 def known_mask(nodes: Iterable[int], known: int) -> int:
-    """Return the mask of those nodes that ``known`` holds. Negative and unknown ids are no topology."""
+    """Return the mask of those nodes that are in the mask ``known``. Negative and unknown ids are ignored."""
     mask = 0
     for node in nodes:
         if 0 <= node <= MAX_NODE:
@@ -28,12 +31,16 @@ def known_mask(nodes: Iterable[int], known: int) -> int:
 
 @dataclass(frozen=True, slots=True)
 class DeviceTable:
-    """An index of one resource's devices: their NUMA masks, their health, and the healthy count per mask."""
+    """Lookup tables of one resource's devices."""
 
     healthy: Mapping[DeviceId, int]
+    """The mask of each healthy device."""
     capacity: Mapping[int, int]
+    """The number of healthy devices with each mask."""
     free: Mapping[DeviceId, DeviceState]
+    """For every device, the state that it has while it is free."""
     used: Mapping[DeviceId, DeviceState]
+    """For every device, the state that it has while it is allocated."""
 
 
 EMPTY_TABLE = DeviceTable({}, {}, {}, {})
@@ -57,13 +64,14 @@ def _table(devices: Iterable[tuple[DeviceId, int, bool]]) -> DeviceTable:
 
 
 def own_table(devices: Mapping[DeviceId, Device], known: int) -> DeviceTable:
+    """Return the table of a resource whose devices numaplace knows itself. ``known`` has all NUMA nodes."""
     return _table((key, known_mask(device.nodes, known), device.healthy) for key, device in devices.items())
 
 
 def foreign_tables(allocatable: Allocatable, known: int) -> dict[ResourceName, DeviceTable]:
-    """Return the tables of the resources in ``allocatable``, all healthy: the kubelet leaves the others out.
+    """Return the tables of the resources in ``allocatable``. The kubelet reports only healthy devices there.
 
-    The kubelet gives one block per device and node; a device's nodes are united.
+    It reports a device once for each of its NUMA nodes, so these entries are merged.
     """
     masks: dict[ResourceName, dict[DeviceId, int]] = {}
     for block in allocatable.devices:
@@ -78,10 +86,10 @@ def foreign_tables(allocatable: Allocatable, known: int) -> dict[ResourceName, D
 
 
 def _memory_per_node(blocks: Iterable[MemoryBlock], known: int) -> dict[ResourceName, dict[int, int]]:
-    """Return allocatable bytes per type and single-node mask.
+    """Return the allocatable bytes by memory type and by the mask of a single NUMA node.
 
-    The kubelet reports one block per node; a block over several nodes is divided evenly, the remainder to the
-    lowest nodes.
+    The kubelet reports one block for each NUMA node. A block of several NUMA nodes would be divided evenly,
+    with the remainder going to the lowest ones.
     """
     found: dict[ResourceName, dict[int, int]] = {}
     for block in blocks:
@@ -97,10 +105,10 @@ def _memory_per_node(blocks: Iterable[MemoryBlock], known: int) -> dict[Resource
 
 @dataclass(frozen=True, slots=True)
 class NodeCapacity:
-    """The CPUs, memory and devices of other plugins, from the topology and GetAllocatableResources.
+    """The node's CPUs, memory and foreign devices, from the topology and GetAllocatableResources.
 
     ``known`` is the mask of all NUMA nodes, and ``cpu_masks`` has each CPU's mask. ``cpus`` and ``memory``
-    are amounts per single-node mask.
+    have the amounts of each NUMA node, by its mask.
     """
 
     known: int
@@ -111,7 +119,7 @@ class NodeCapacity:
 
 
 def node_capacity_of(topology: NumaTopology, allocatable: Allocatable) -> NodeCapacity:
-    """Index ``allocatable`` (GetAllocatableResources: capacity without reserved CPUs) by NUMA node."""
+    """Index the result of GetAllocatableResources by NUMA node. It does not contain reserved CPUs."""
     known = topology.mask
     cpu_masks = {cpu: 1 << node for cpu, node in topology.node_of_cpu().items() if node in topology.nodes}
     return NodeCapacity(

@@ -1,7 +1,7 @@
-"""The node's DRA devices, and the containers that have claimed them.
+"""The node's devices from Dynamic Resource Allocation (DRA), and the containers that have claimed them.
 
-The kubelet's managers do not see these devices, so they are not in the snapshot of ``NodeState``, from which
-the kubelet is predicted. Decisions and reports add them to it.
+The kubelet's managers do not see these devices. The snapshot of ``NodeState`` leaves them out too, because it
+is used to predict the kubelet. Decisions and reports add them to it.
 """
 
 from __future__ import annotations
@@ -19,10 +19,13 @@ from numaplace.core.state.snapshot import Snapshot
 
 NO_API_SERVER = "the pod is not known from the API server"
 CPU_DRIVER = ResourceName("dra.cpu")
-"""dra-driver-cpu, and the resource of its devices. It sets all containers' CPUs, so it excludes NRI."""
+"""The driver name of dra-driver-cpu, which is also the resource name of its devices.
+
+That driver sets the CPUs of all containers, so numaplace's NRI plugin must not set them too.
+"""
 
 ClaimedDevice = tuple[ResourceName, DeviceId]
-"""The keys of a device in ``Claims.devices``."""
+"""The resource and the id under which a device is found in ``Claims.devices``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,17 +39,19 @@ class PodClaims:
 
 @dataclass(frozen=True)
 class Claims:
-    """``devices`` are by extended resource or, without one, by driver. ``pods`` are those with claims.
-
-    ``first_fit`` has each DeviceClass's devices in the order in which the scheduler allocates them, by the
-    resource names of the class.
-    """
+    """The node's DRA devices, and the pods that have claims."""
 
     devices: Mapping[ResourceName, Mapping[DeviceId, Device]] = field(default_factory=dict)
+    """The devices by their extended resource name or, if they have none, by their driver's name."""
     pods: Mapping[PodKey, PodClaims] = field(default_factory=dict)
     first_fit: Mapping[ResourceName, tuple[ClaimedDevice, ...]] = field(default_factory=dict)
+    """The devices of each DeviceClass, in the order in which the scheduler allocates them.
+
+    The keys are the resource names of the class.
+    """
 
     def of(self, pod: PodKey, container: str) -> tuple[DeviceBlock, ...]:
+        """Return the devices that a container has claimed."""
         return self.pods[pod].containers.get(container, ()) if pod in self.pods else ()
 
     def unknown(self, listed: Iterable[PodUse]) -> dict[PodKey, str]:
@@ -66,7 +71,7 @@ class Claims:
         )
 
     def joined(self, listed: Iterable[PodUse]) -> Iterator[PodUse]:
-        """Add the claimed devices to the listed pods. Pods that the kubelet does not list yet follow."""
+        """Add the claimed devices to the listed pods, and append pods with claims that are not listed yet."""
         remaining = dict(self.pods)
         for pod in listed:
             claims = remaining.pop(pod.key, None)

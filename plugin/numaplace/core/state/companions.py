@@ -1,4 +1,4 @@
-"""Learns from running containers which resources are requested together.
+"""Learns from running containers which resources are requested together, and calls them *companions*.
 
 GetPreferredAllocation names one resource. If a container requests a VF and a GPU, and the kubelet allocates
 the VF first, a NUMA node without a free GPU is a bad choice. Without the pod's spec, the best evidence is
@@ -16,20 +16,21 @@ from numaplace.core.model.podresources import ContainerUse, ids_by_resource
 from numaplace.core.state.list_change import Entries
 
 REMEMBERED_CONTAINERS = 64
-"""Containers remembered, newest last: a node's mix of workloads changes, and old ones should fade."""
+"""Only this many of the latest containers count, because a node's mix of workloads changes."""
 
 DeviceCounts = tuple[tuple[ResourceName, int], ...]
-"""Device resources that one container holds, and how many of each, sorted by name."""
+"""The number of devices that one container has of each resource, sorted by the resource's name."""
 
 
 @dataclass(frozen=True, slots=True)
 class CompanionLog:
-    """The requests of the most recently admitted containers."""
+    """The device counts of the most recently admitted containers, the newest last."""
 
     requests: tuple[DeviceCounts, ...] = ()
     _noted: frozenset[PodKey] = field(default=frozenset(), repr=False)
 
     def after_list(self, entries: Entries, complete: frozenset[PodKey]) -> CompanionLog:
+        """Add the containers of the pods that are newly ``complete``, which means that they were admitted."""
         new = complete - self._noted
         if not new and len(complete) == len(self._noted):
             return self
@@ -38,9 +39,9 @@ class CompanionLog:
         return CompanionLog((*self.requests, *found)[-REMEMBERED_CONTAINERS:], complete)
 
     def companions(self, resource: ResourceName, size: int) -> Mapping[ResourceName, int]:
-        """Return what most containers with exactly ``size`` of the resource held beside it, and how much.
+        """Return the usual other resources of containers with exactly ``size`` devices of this resource.
 
-        A companion is held by more than half of them; its amount is the most frequent one.
+        A resource is returned if more than half of those containers had it, with its most frequent amount.
         """
         if max(map(len, self.requests), default=0) < 2:
             return {}

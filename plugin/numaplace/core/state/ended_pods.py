@@ -1,15 +1,15 @@
-"""Removes ended pods from the List of a kubelet that reports them (before 1.34, ``server_v1.go``).
+"""Removes ended pods from the PodResources List, in which kubelets before 1.34 keep them (``server_v1.go``).
 
-Such a kubelet lists a Succeeded, Failed or rejected pod until the pod is deleted. List releases its devices.
-Its CPUs stay until the CPU manager reconciles, and its memory until the next admission, which releases both
-before it allocates (``removeStaleState``). Kubelet 1.31 also keeps all resources of the last pod that it
-admitted until the next admission (``pendingAdmissionPod``).
+Such a kubelet lists a Succeeded, Failed or rejected pod until the pod is deleted. The List call itself
+releases the pod's devices. Its CPUs stay until the CPU manager reconciles, and its memory until the next
+admission, which releases both before it allocates (``removeStaleState``). Kubelet 1.31 also keeps all
+resources of the last pod that it admitted until the next admission (``pendingAdmissionPod``).
 
-- A pod that the API server reports as ended is removed, also while the kubelet has not seen its deletion yet.
-- A pod that loses all its devices has ended too. It stays in the List without resources, because List has no
-  UIDs, and the entry may soon be that of a successor under admission.
+- A pod that the API server reports as ended is removed, even if the kubelet has not seen its deletion yet.
+- A pod that loses all its devices has ended too. Its entry is emptied instead of removed, because a List has
+  no UIDs, and the entry may soon belong to a new pod of the same name that is under admission.
 
-An entry that gains a resource is a successor's, and counts again.
+An entry that gains a resource belongs to such a new pod, and counts again.
 """
 
 from __future__ import annotations
@@ -35,13 +35,16 @@ class Phases:
 
 @dataclass(frozen=True, slots=True)
 class EndedPods:
-    """``after_list`` returns the next value. Start with a new one when the kubelet restarts."""
+    """An immutable record of the ended pods. Start with a new one when the kubelet restarts."""
 
     _objects: PodObjects = field(default_factory=PodObjects)
     _removed: frozenset[PodKey] = frozenset()
     _emptied: Mapping[PodKey, PodUse] = field(default_factory=dict)
     _applied_uids: frozenset[PodUid] = frozenset()
-    """A report removes one entry only: it outlasts its pod while the API server is unreachable."""
+    """The ended pods whose entries have already been removed once.
+
+    While the API server is unreachable, a pod stays in ``Phases.ended``, and must not remove its successor.
+    """
 
     @property
     def active(self) -> tuple[PodUse, ...]:
@@ -62,7 +65,8 @@ class EndedPods:
         grown = [pod for pod in objects.came if pod.key not in shrunk]
         replaced = {pod.key for pod in grown} | (before.keys() - shrunk.keys())
 
-        # An admission has released the resources of all ended pods: an entry that still has some is active.
+        # Each admission releases the resources of all ended pods. So after one, an entry that still has
+        # resources belongs to an active pod.
         admitted = any(has_cpus_or_memory(container) for pod in grown for container in pod.containers)
         emptied = {} if admitted else {key: pod for key, pod in self._emptied.items() if key not in replaced}
         for key, pod in shrunk.items():
@@ -83,6 +87,7 @@ def _has_devices(pod: PodUse) -> bool:
 
 
 def _has_nothing_new(pod: PodUse, before: PodUse) -> bool:
+    """Return whether the entry has only resources that it also had ``before``."""
     if _has_devices(pod) and not _has_devices(before):
         return False  # The usual case, in each decision: the previous pod has been admitted.
     now, then = contribution_of(pod), contribution_of(before)

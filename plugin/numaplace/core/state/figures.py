@@ -1,4 +1,7 @@
-"""The figures by which operators compare a cluster before and after: near NICs, empty nodes and splits.
+"""The figures by which operators compare a cluster before and after installing numaplace.
+
+The figures count GPUs with a near NIC, empty GPU nodes, and *split* containers, which use more NUMA nodes
+than they need.
 
 They follow from the allocation state alone, so a daemon that only observes has them too. ``report`` and
 ``assess`` add them up over the nodes. The dashboard computes them from metrics (``hack.dashboard.gain``).
@@ -50,7 +53,11 @@ class GpuRoom:
 
 
 def near_gpus(snapshot: Snapshot, located: LocatedResources, *, flat_bus: bool) -> Figure:
-    """Count the GPUs with a near NIC, among those that have NICs. A flat PCI bus hides which are near."""
+    """Count the GPUs with a near NIC, among the GPUs of containers that have NICs (``gpu_nics``).
+
+    ``flat_bus`` means that the PCI tree hides the real switches, as in many virtual machines. All these GPUs
+    then count as unknown.
+    """
     judged = gpu_nics(snapshot, located)
     total = sum(team.gpus for team in judged)
     unknown = 0
@@ -68,7 +75,7 @@ def near_gpus(snapshot: Snapshot, located: LocatedResources, *, flat_bus: bool) 
 
 
 def _unlocated_pairs(team: Team, located: LocatedResources, *, unlocated: list[ResourceName]) -> int:
-    """Return how many of the team's GPUs can have a NIC of their own, if it has ``unlocated`` resources."""
+    """Return how many GPUs of a ``Team`` can have a NIC of their own, if it has ``unlocated`` resources."""
     held = ids_by_resource(block for container in team for block in container.devices)
     if held.keys().isdisjoint(unlocated):
         return 0
@@ -80,7 +87,7 @@ def _unlocated_pairs(team: Team, located: LocatedResources, *, unlocated: list[R
 
 
 def gpu_room(snapshot: Snapshot, located: LocatedResources) -> GpuRoom:
-    """Return one node's room. Without a GPU that is healthy or in use, the node does not count."""
+    """Return the figures of one node. A node does not count if none of its GPUs is healthy or in use."""
     kinds = kinds_of(located)
     free = {
         name: sum(device.healthy and not device.allocated for device in snapshot.devices(name).values())

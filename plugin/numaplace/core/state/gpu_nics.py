@@ -39,17 +39,18 @@ _PAIR = frozenset({DeviceKind.GPU, DeviceKind.NIC})
 
 @dataclass(frozen=True, slots=True)
 class GpuNics:
-    """A team's GPUs, at most one per NIC. ``far`` of them have no near NIC; ``sharing`` share a port.
-
-    ``far_nics`` counts the team's NICs instead, because one near NIC would hide any number of far ones.
-    """
+    """The counts of one team."""
 
     pod: PodUse
     team: Team
     gpus: int
+    """The team's GPUs, but at most as many as it has NICs."""
     far: int
+    """How many of them have no near NIC."""
     sharing: int
+    """How many of them share a port with another GPU, although a near port is unused."""
     far_nics: int
+    """The team's NICs that are near none of its GPUs. ``far`` misses them if a GPU also has one near NIC."""
 
 
 def numa_distance(topology: NumaTopology, one: int, other: int) -> int:
@@ -66,7 +67,10 @@ def remoteness(topology: NumaTopology, level: Level, gpu_mask: int, nic_mask: in
 
 
 def teams_of(pod: PodUse, kinds: Kinds) -> list[Team]:
-    """Return each container with GPUs and NICs, and together those that have only one of the two."""
+    """Return the pod's teams. Each container with both GPUs and NICs is a team by itself.
+
+    The containers with only one of the two form one more team, if together they have both.
+    """
     has = [(one, _PAIR & {kind_of(block.resource, kinds) for block in one.devices}) for one in pod.containers]
     teams: list[Team] = [(one,) for one, found in has if found == _PAIR]
     if len({found for _, found in has if len(found) == 1}) > 1:
@@ -97,9 +101,11 @@ def gpu_nics(snapshot: Snapshot, located: LocatedResources) -> list[GpuNics]:
 
 
 class _TeamDevices:
-    """A team's devices. By GPU, ``near`` has the machine's near ports, and ``usable`` the team's among them.
+    """A team's devices.
 
-    ``gpus`` is the number of GPUs that can have a NIC of their own, so a pod with 8 GPUs and 2 VFs has 2.
+    ``near`` has the machine's near ports for each GPU, and ``usable`` has those of them on which the team has
+    a NIC. ``gpus`` is the number of GPUs that can have a NIC of their own, so a pod with 8 GPUs and 2 VFs has
+    2.
     """
 
     def __init__(self, pod: PodUse, team: Team, machine: _Machine) -> None:
@@ -119,9 +125,11 @@ class _TeamDevices:
 def _assign_ports(
     left: dict[Port, set[Port]], count: int, users: dict[Port, set[Port]]
 ) -> Iterator[tuple[Port, Port]]:
-    """Move at most ``count`` GPUs from ``left`` to the ``users`` of their least used port, and yield both.
+    """Assign at most ``count`` GPUs to their least used port, and yield each GPU with its port.
 
-    Of equally used ports, the GPU with the fewest choices goes first, so that no other takes its only port.
+    ``left`` has the usable ports of each unassigned GPU, and ``users`` the GPUs of each port. Both are
+    updated. Among equally used ports, the GPU with the fewest choices goes first, so that no other takes its
+    only port.
     """
     for _ in range(min(count, len(left))):
         *_, gpu, port = min((len(users[p] - {g}), len(left[g]), g, p) for g in left for p in left[g])
@@ -131,7 +139,10 @@ def _assign_ports(
 
 
 class _Machine:
-    """The ports with a PCI path. ``rails`` are the resources of one card each that are nearest to a GPU."""
+    """The GPUs and NIC ports that have a PCI path.
+
+    A resource of one card counts among the ``rails`` only if it is the nearest such card of some GPU.
+    """
 
     def __init__(self, topology: NumaTopology, located: LocatedResources) -> None:
         ports = {
@@ -153,10 +164,10 @@ class _Machine:
         return {port for name in resources for port in self.nics[name] & nearest}
 
     def far_nics(self, resource: ResourceName, held: set[DeviceId], *, gpus: Collection[Port]) -> int:
-        """Return how many of the held NICs are near none of the GPUs, although the machine has near ones.
+        """Return how many of the held NICs are near none of the GPUs, although near ones could replace them.
 
-        For example, a GPU has four NICs under its switch. With one of them and three others, three are far.
-        With all four and three others, none counts.
+        For example, a GPU has four NICs under its switch. If its container has one of them and three other
+        NICs, three are far. If it has all four and three others, none is far.
         """
         located = self._located[resource]
         ports = {port for gpu in gpus for port in self.near(gpu, frozenset({resource}))}

@@ -1,14 +1,15 @@
-"""Tracks grants (our responses to Allocate) that PodResources does not list yet, and when devices were freed.
+"""Tracks *grants*, which are numaplace's responses to Allocate, and the times at which devices became free.
 
-A grant is in flight until a List contains its devices. Their absence proves little: the List may be older
-than the grant, and init containers keep devices without being listed (kubernetes/kubernetes#126765).
-A grant that is never listed expires:
+A grant is *in flight* until a PodResources List shows its devices, and they count as in use meanwhile. Their
+absence from a List proves little: the List may be older than the grant, and init containers keep devices
+without being listed (kubernetes/kubernetes#126765). A grant that is never listed expires:
 
-- when the kubelet offers its devices again, because it offers only free or reusable devices;
+- when the kubelet offers its devices in a GetPreferredAllocation call, because only free or reusable devices
+  are available there;
 - at the first later List without its pod, which was then rejected or deleted, or after ``pod_lost``;
-- if its pod is unknown, at the first List without a suspect (``core.state.suspects``). At the latest, that
-  is the first List after ``GRANT_GRACE_SECONDS`` or a kubelet restart. An init container may still hold the
-  devices: they then count as free, but the kubelet does not offer them.
+- if its pod is unknown, at the first List in which no pod can have its devices (``core.state.suspects``). At
+  the latest, that is the first List after ``GRANT_GRACE_SECONDS`` or a kubelet restart. An init container may
+  still have the devices. They then count as free, but the kubelet does not offer them.
 
 A grant's pod is known from the GetPreferredAllocation before it. The kubelet skips that call for devices that
 a container reuses, and if exactly the requested number is free on the chosen NUMA nodes.
@@ -25,34 +26,35 @@ from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, Pod
 from numaplace.core.state.list_change import ListChange
 
 GRANT_GRACE_SECONDS = 30.0
-"""Longer than an admission of many containers with slow vendor plugins, shorter than a busy node's churn."""
+"""Longer than the admission of many containers with slow vendor plugins, but shorter than most pods run."""
 
 MAX_FREED_PER_RESOURCE = 1024
-"""Of more devices only the ones freed last keep their time: the others have been free for long."""
+"""Only this many of the most recently freed devices keep their time. The others count as long free."""
 
 _LOST_POD: PodKey = ("", "")
+"""Stands for a pod that has ended. No List has this key, so its grants expire at the next List."""
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """An Allocate response, and its pod if known. A List sent after ``shown_since_seconds`` has it.
-
-    An unknown pod is none of those ``admitted`` before. After a List, it is one of the ``suspects``.
-    ``may_reuse``: the pod is known to have init containers.
-    """
+    """An Allocate response, and its pod if that is known."""
 
     resource: ResourceName
     ids: Ids
     at_seconds: float
     pod: PodKey | None = None
     shown_since_seconds: float = float("-inf")
+    """A List that was requested after this time shows the pod."""
     admitted: frozenset[PodKey] = field(default=frozenset(), compare=False, repr=False)
+    """The pods that had finished admission before the grant, and so cannot be its pod."""
     suspects: frozenset[PodKey] = frozenset()
+    """If the pod is not known, the pods that may have the devices according to the latest List."""
     may_reuse: bool = False
+    """Whether the pod is known to have init containers, whose devices its later containers reuse."""
 
 
 InFlight = Mapping[ResourceName, Mapping[DeviceId, Grant]]
-"""The grant that each device in flight belongs to: there may be hundreds, and Allocate notes one more."""
+"""The grant of each device in flight. There may be hundreds, so each is found by its resource and id."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,13 +79,14 @@ class GrantLedger:
         pod: PodKey | None,
         may_reuse: bool = False,
     ) -> GrantLedger:
+        """Note the response to a GetPreferredAllocation call, and the pod that it was for."""
         preference = Grant(
             resource, frozenset(ids), called_at_seconds, pod, called_at_seconds, may_reuse=may_reuse
         )
         return replace(self, _preference=preference)
 
     def without_preference(self) -> GrantLedger:
-        """Forget the preference: the next Allocate may be another kubelet's."""
+        """Forget that response, because the next Allocate may come from a restarted kubelet."""
         return replace(self, _preference=None)
 
     def granted(
@@ -94,7 +97,7 @@ class GrantLedger:
         now_seconds: float,
         admitted: frozenset[PodKey] = frozenset(),
     ) -> GrantLedger:
-        """Note that we answered Allocate with these ids. An older grant of one of them is superseded."""
+        """Note an Allocate response with these ids. It replaces any older grant of the same devices."""
         grant, preference = (
             Grant(resource, frozenset(ids), now_seconds, None, now_seconds, admitted),
             self._preference,
@@ -121,7 +124,7 @@ class GrantLedger:
         return pod if pod and grant.ids <= self.known_of(pod, grant.resource) else None
 
     def unexplained(self, change: ListChange) -> set[Grant]:
-        """Return the grants without a pod that are older than the List, and missing from it."""
+        """Return the grants that have no known pod, are older than the List, and are missing from it."""
         return {
             grant
             for resource, held in self._grants.items()
@@ -132,7 +135,7 @@ class GrantLedger:
         }
 
     def with_suspects(self, suspects: Mapping[Grant, frozenset[PodKey]]) -> GrantLedger:
-        """Note the pods that may hold these grants. Without any, ``after_list`` frees the devices."""
+        """Note the pods that may have these grants' devices. If there are none, ``after_list`` frees them."""
         judged = {
             grant: replace(grant, suspects=pods, pod=None if pods else _LOST_POD)
             for grant, pods in suspects.items()
@@ -144,13 +147,13 @@ class GrantLedger:
         return replace(self, _grants=grants)
 
     def known_of(self, pod: PodKey, resource: ResourceName) -> Ids:
-        """Return the devices in flight that are known to be the pod's."""
+        """Return the devices in flight that are known to belong to the pod."""
         return frozenset(key for key, grant in self._grants.get(resource, {}).items() if grant.pod == pod)
 
     def after_list(self, change: ListChange) -> GrantLedger:
-        """Note a List; grants made after it was sent are not judged by it.
+        """Note a List, and return the same object if nothing changes.
 
-        Returns itself if it changes nothing.
+        Grants that were made after the List was requested stay in flight.
         """
         now_seconds = change.taken_at_seconds
         grants = _still_in_flight(self._grants, change)
@@ -165,7 +168,10 @@ class GrantLedger:
         return replace(self, _grants=grants, _freed=freed)
 
     def pod_lost(self) -> GrantLedger:
-        """Attribute the grants without a pod to one that has ended before any List showed its devices."""
+        """Note that a pod has ended before any List showed its devices.
+
+        All grants without a known pod are attributed to it, and so expire at the next List.
+        """
         grants = {
             resource: {key: replace(grant, pod=grant.pod or _LOST_POD) for key, grant in held.items()}
             for resource, held in self._grants.items()
@@ -173,7 +179,11 @@ class GrantLedger:
         return replace(self, _grants=grants)
 
     def lost(self, change: ListChange) -> IdsByResource:
-        """Return the devices in flight whose pod has ended. A restarted kubelet may not list it yet."""
+        """Return the devices in flight whose pod has ended.
+
+        The first List of a restarted kubelet may still lack running pods, so a pod's absence from it does not
+        count.
+        """
         pods = {
             grant.pod
             for held in self._grants.values()
@@ -191,9 +201,11 @@ class GrantLedger:
     def offered(
         self, resource: ResourceName, ids: Ids, *, listed: IdsByResource, now_seconds: float
     ) -> GrantLedger:
-        """Note that the kubelet offers these ids: they are free, whatever was ``listed`` or granted before.
+        """Note that the kubelet offers these ids.
 
-        The offer may lack free devices (an aligned call): ids that are not in it are left alone.
+        They are free, even if they were ``listed`` or granted before.
+
+        An aligning kubelet offers only the devices of some NUMA nodes, so nothing follows for the other ids.
         """
         held = self._grants.get(resource, {})
         stale = (ids & listed.get(resource, NO_IDS)) | ids.intersection(held)
@@ -207,7 +219,7 @@ class GrantLedger:
         return _allocated_ids({}, self._grants)
 
     def in_flight_of(self, pod: PodKey) -> IdsByResource:
-        """Return the pod's probable devices that no List shows: init containers', and the latest grants."""
+        """Return the devices in flight that are probably the pod's, such as those of its init containers."""
         return {
             resource: frozenset(
                 device for device, grant in grants.items() if grant.pod == pod or pod in grant.suspects
@@ -216,7 +228,10 @@ class GrantLedger:
         }
 
     def freed_at(self, resource: ResourceName) -> Mapping[DeviceId, float]:
-        """Return when devices that are free now were seen to become free. Never-used ones are not in it."""
+        """Return when each free device was first seen to be free.
+
+        Devices that were never in use are absent.
+        """
         return self._freed.get(resource, {})
 
 
@@ -264,7 +279,10 @@ def _without_freed_times(freed: Freed, resource: ResourceName, ids: Ids) -> Free
 
 
 def _with_freed_times(freed: Freed, resource: ResourceName, ids: Ids, *, now_seconds: float) -> Freed:
-    """Give ids a time, unless they have one: a finished pod may be listed long after its devices are free."""
+    """Record the time for ids that have none yet.
+
+    An ended pod may stay listed after its devices were offered.
+    """
     times = freed.get(resource, {})
     new = ids.difference(times)
     if not new:

@@ -15,23 +15,22 @@ from numaplace.core.state.pod_objects import PodObjects
 from numaplace.core.state.pod_totals import ContributionCache
 
 Entries = Mapping[PodKey, tuple[PodUse, ...]]
-"""The pods of a List by name. Without UIDs, two of one name are a finished pod and its successor."""
+"""The pods of a List by namespace and name. Two entries with one key are an ended pod and its successor."""
 
 _NO_KEYS: frozenset[PodKey] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
 class PodChanges:
-    """The pods that are new or ``changed``, and those that are ``gone``.
-
-    Of the changed pods, ``came`` have more entries than before, and ``emptied`` have lost all their
-    resources, which may mean that the pod was recreated.
-    """
+    """The pods whose entries differ from those of the previous List."""
 
     changed: frozenset[PodKey] = _NO_KEYS
+    """The pods that are new, or whose resources have changed."""
     gone: frozenset[PodKey] = _NO_KEYS
     came: frozenset[PodKey] = _NO_KEYS
+    """The changed pods that are new, or that have more entries of their name than before."""
     emptied: frozenset[PodKey] = _NO_KEYS
+    """The changed pods that have lost all their resources, which may mean that the pod was recreated."""
 
     def __bool__(self) -> bool:
         return bool(self.changed or self.gone)
@@ -48,18 +47,19 @@ class DeviceChanges:
 
 @dataclass(frozen=True, slots=True)
 class ListChange:
-    """A List and its difference from the previous one. ``observation`` is ``None`` before the first List.
-
-    ``final`` marks the last List before a kubelet restart. The next List is of ``another`` kubelet, which
-    admits all pods again, so they all count as new.
-    """
+    """A List and its difference from the previous one. ``observation`` is ``None`` before the first List."""
 
     observation: Observation | None = None
     entries: Entries = field(default_factory=dict, repr=False)
     pods: PodChanges = PodChanges()
     devices: DeviceChanges = field(default_factory=DeviceChanges)
     is_before_restart: bool = False
+    """Whether the kubelet has restarted since this List."""
     is_after_restart: bool = False
+    """Whether this is the first List of a restarted kubelet.
+
+    It admits all pods again, so all count as new.
+    """
     _objects: PodObjects = field(default_factory=PodObjects, repr=False, compare=False)
 
     @property
@@ -67,6 +67,7 @@ class ListChange:
         return float("-inf") if self.observation is None else self.observation.taken_at_seconds
 
     def then(self, observation: Observation, *, cache: ContributionCache | None = None) -> ListChange:
+        """Return the next List with its difference from this one."""
         if self.is_before_restart:
             return self._then_after_restart(observation, cache)
         if self.observation is not None and observation.pods is self.observation.pods:
@@ -111,7 +112,7 @@ def _by_key(pods: Sequence[PodUse]) -> dict[PodKey, tuple[PodUse, ...]]:
 
 
 def _updated(old: Entries, objects: PodObjects) -> tuple[Entries, set[PodKey]]:
-    """Return the entries with the pods that came and without those that went, and all their names."""
+    """Return the entries after adding and removing the changed pods, and the keys of those pods."""
     entries = dict(old)
     touched = set()
     for gone in objects.gone:

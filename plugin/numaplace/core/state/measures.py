@@ -1,4 +1,4 @@
-"""How well a node's containers are placed. The same measures describe a real node and a simulated one."""
+"""Measures how well a node's containers are placed, in the same way for real and simulated nodes."""
 
 from __future__ import annotations
 
@@ -17,19 +17,21 @@ from numaplace.core.state.snapshot import Snapshot
 
 @dataclass(frozen=True, slots=True)
 class Measures:
-    """Counts are fractions if they are means over runs.
+    """The measures of one node, or their mean over several simulated runs, which is why counts are floats.
 
-    ``split`` containers use more NUMA nodes than they need. ``unpinned`` containers are eligible for
-    exclusive CPUs and have none. ``empty`` NUMA nodes have no device or exclusive CPU in use. ``imbalance``
-    is the used percentage of the fullest NUMA node minus that of the emptiest, by resource, except memory.
-    ``gpus``, ``far``, ``sharing`` and ``far_nics`` are the sums of ``GpuNics``.
+    ``gpus``, ``far``, ``sharing`` and ``far_nics`` are the sums of the fields of ``GpuNics``.
     """
 
     rejected: float = 0
+    """Pods that were not admitted."""
     split: float = 0
+    """Containers that use more NUMA nodes than they need."""
     unpinned: float = 0
+    """Containers that are eligible for exclusive CPUs, and have none."""
     empty: float = 0
+    """NUMA nodes on which no device and no exclusive CPU is in use."""
     imbalance: Mapping[ResourceName, float] = field(default_factory=dict)
+    """By resource, except memory: the used percentage of the fullest NUMA node minus that of the emptiest."""
     gpus: float = 0
     far: float = 0
     sharing: float = 0
@@ -69,7 +71,7 @@ def measure(
 
 
 def unpinned_containers(snapshot: Snapshot, specs: Iterable[Pod]) -> dict[PodKey, dict[str, int]]:
-    """Return, by pod and container, the whole CPUs that a static CPU manager would make exclusive."""
+    """Return, by pod, the containers that are eligible for exclusive CPUs and have none, with their CPUs."""
     pinned = {(pod.key, one.name) for pod in snapshot.pods for one in pod.containers if one.cpus}
     found: dict[PodKey, dict[str, int]] = defaultdict(dict)
     for pod in specs:

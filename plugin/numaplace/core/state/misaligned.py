@@ -2,7 +2,8 @@
 
 This is the one definition of a *split* container, for Events, the commands and the metrics.
 
-NICs follow GPUs wherever they are, so NICs that are as near to GPUs as their resource allows split nothing.
+NICs are meant to follow GPUs to any NUMA node. So they do not make a container split if their resource has no
+NICs nearer to the GPUs.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from numaplace.core.state.gpu_nics import Team, numa_distance, teams_of
 from numaplace.core.state.snapshot import Snapshot
 
 MAX_COMBINATIONS = 256
-"""Sets of NUMA nodes of one size that are looked at; on a machine with more of them nothing is reported."""
+"""The most sets of NUMA nodes of one size to try. A container that needs a larger search is not reported."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +38,7 @@ class Misaligned:
 
 
 def misaligned_containers(snapshot: Snapshot, kinds: Kinds) -> Iterator[Misaligned]:
-    """Yield the containers. The name tells the kind of a resource that is not in ``kinds``."""
+    """Yield the node's split containers. A resource that is not in ``kinds`` is classified by its name."""
     for pod in snapshot.pods:
         yield from misaligned_in(pod, snapshot, kinds=kinds)
 
@@ -58,6 +59,7 @@ def misaligned_in(pod: PodUse, snapshot: Snapshot, *, kinds: Kinds) -> Iterator[
 
 
 def _sufficient_width(snapshot: Snapshot, container: ContainerUse) -> int:
+    """Return how many NUMA nodes would suffice for the container, if it uses more than that; else 0."""
     if width(snapshot.container_mask(container)) < 2:
         return 0
     amounts = amounts_with_topology(snapshot, container)
@@ -65,7 +67,11 @@ def _sufficient_width(snapshot: Snapshot, container: ContainerUse) -> int:
 
 
 def _nics_follow(snapshot: Snapshot, team: Team, container: ContainerUse, *, kinds: Kinds) -> bool:
-    """Return whether each NIC is on the NUMA node of its resource that is nearest to a GPU of the team."""
+    """Return whether each NIC is as near to one of the ``team``'s GPUs as any NIC of its resource can be.
+
+    The team is the containers that use their GPUs and NICs together (``gpu_nics``). Only NUMA distances
+    count.
+    """
     held = (one for member in team for one in snapshot.held(member))
     gpus = {mask for name, mask, _ in held if mask and kind_of(name, kinds) is DeviceKind.GPU}
     distance = partial(numa_distance, snapshot.topology)
@@ -78,7 +84,7 @@ def _nics_follow(snapshot: Snapshot, team: Team, container: ContainerUse, *, kin
 
 
 def amounts_with_topology(snapshot: Snapshot, container: ContainerUse) -> Amounts:
-    """Return what a container has of the NUMA nodes: CPUs, bytes, devices."""
+    """Return the container's exclusive CPUs, bytes of memory and devices that belong to a NUMA node."""
     amounts: Counter[ResourceName] = Counter()
     for resource, mask, amount in snapshot.held(container):
         if mask:
@@ -87,7 +93,7 @@ def amounts_with_topology(snapshot: Snapshot, container: ContainerUse) -> Amount
 
 
 def least_width(snapshot: Snapshot, amounts: Amounts, *, below: int) -> int:
-    """Return how many NUMA nodes have the capacity for these amounts, if fewer than ``below`` do; else 0."""
+    """Return the fewest NUMA nodes with the capacity for these amounts; 0 unless that is below ``below``."""
     nodes = snapshot.topology.nodes
     for size in range(1, below):
         if comb(len(nodes), size) > MAX_COMBINATIONS:
@@ -99,7 +105,10 @@ def least_width(snapshot: Snapshot, amounts: Amounts, *, below: int) -> int:
 
 
 def _least_mask(snapshot: Snapshot, container: ContainerUse) -> int:
-    """Return the NUMA nodes that a container is on; of a device of several nodes, any of them will do."""
+    """Return the mask of the NUMA nodes that the container uses.
+
+    A device that belongs to several NUMA nodes adds only one of them, and none if one is already used.
+    """
     single, several = 0, []
     for resource, mask, _ in snapshot.held(container):
         if is_memory(resource) or width(mask) == 1:

@@ -1,6 +1,7 @@
-"""The daemon's knowledge of the node: the latest PodResources List, its own grants, and its devices.
+"""The daemon's knowledge of the node: its devices, the latest PodResources List, and its own grants.
 
-Times come from the caller's monotonic clock.
+A *grant* is one of numaplace's responses to Allocate. It is *in flight* until a List shows its devices
+(``ledger``). Times come from the caller's monotonic clock.
 """
 
 from __future__ import annotations
@@ -49,31 +50,37 @@ class NodeState:
 
     All versions share one mutable ``ContributionCache``, which is not thread-safe. Use a ``NodeState`` only
     on the event loop, and pass a ``Snapshot`` to other threads.
-
-    ``devices`` are those of our resources, and ``located`` classifies these and all other resources.
-    Resources ``elsewhere`` are configured as ours, but served by another plugin. ``unasked`` counts, by
-    resource, the Lists since our last Allocate in which more of our devices were in use. ``listed`` is the
-    latest List. ``claims`` are the DRA devices, which ``snapshot`` leaves out.
-
-    States with equal ``version`` have equal snapshots, except for the time of the List.
     """
 
     topology: NumaTopology
     devices: Mapping[ResourceName, Mapping[DeviceId, Device]] = field(default_factory=dict)
+    """The devices of the resources that numaplace serves."""
     elsewhere: frozenset[ResourceName] = frozenset()
+    """The resources that numaplace is configured to serve, but that another plugin serves."""
     unasked: Mapping[ResourceName, int] = field(default_factory=dict)
+    """For each of our resources, how many Lists since its last grant showed new allocations without a grant.
+
+    Such Lists indicate that the kubelet calls another plugin for the resource.
+    """
     located: LocatedResources = field(default_factory=dict)
+    """The kind and the PCI positions of the devices of all resources, including those of other plugins."""
     listed: ListChange = field(default_factory=ListChange)
+    """The latest List."""
     ledger: GrantLedger = field(default_factory=GrantLedger)
     logs: PodLogs = field(default_factory=PodLogs)
     claims: Claims = field(default_factory=Claims)
+    """The DRA devices. ``snapshot`` leaves them out, and ``Claims.counted_in`` adds them."""
     version: int = 0
+    """States with the same version have equal snapshots, except for the time of the List."""
     _memo: _Memo = field(default_factory=_Memo, compare=False, repr=False)
 
     # Events.
 
     def observed(self, observation: Observation, specs: Callable[[], Specs] | None = None) -> NodeState:
-        """Note a List. ``specs`` is a function, because few Lists need them; ``None`` without a source."""
+        """Note a List.
+
+        ``specs`` is a function, because few Lists need them; it is ``None`` without a source.
+        """
         before = self.listed.observation
         pods = without_reserved_cpus(
             observation.pods, observation.allocatable, topology=self.topology, known=self.listed.entries
@@ -85,7 +92,7 @@ class NodeState:
         ledger = judged.after_list(change)
         logs = self.logs.after_list(change)
         if lost := judged.lost(change):
-            # The kubelet's checkpoint still has them.
+            # These devices are free, although the kubelet's checkpoint still has them.
             logs = replace(logs, unlisted=logs.unlisted.after_list(replace(change.devices, removed=lost)))
         same = (
             before is not None
@@ -115,6 +122,7 @@ class NodeState:
         return {**self.unasked, **more} if more else self.unasked
 
     def with_devices(self, resource: ResourceName, devices: Collection[Device] | None) -> NodeState:
+        """Replace the devices of one of our resources; ``None`` removes the resource."""
         others = {name: known for name, known in self.devices.items() if name != resource}
         located = dict(self.located)
         if devices is None:
@@ -129,7 +137,7 @@ class NodeState:
         return self._changed(elsewhere=others | {resource} if elsewhere else others)
 
     def with_places(self, found: LocatedResources) -> NodeState:
-        """Note what the host shows about resources. It does not show their bridges."""
+        """Note the kinds and PCI positions that were read from the host. Known NVLink bridges are kept."""
         located = dict(self.located)
         for name, new in found.items():
             located[name] = replace(new, bridges=located.get(name, new).bridges)
@@ -160,6 +168,7 @@ class NodeState:
         called_at_seconds: float,
         now_seconds: float,
     ) -> NodeState:
+        """Note the response to a GetPreferredAllocation call, so that its Allocate gets the same pod."""
         logs = self.logs
         if attribution is not None:
             admission = logs.admission.decided(
@@ -174,27 +183,36 @@ class NodeState:
         return replace(self, ledger=ledger, logs=logs)
 
     def granted(self, resource: ResourceName, ids: Sequence[DeviceId], *, now_seconds: float) -> NodeState:
+        """Note an Allocate response with these ids."""
         logs = replace(self.logs, unlisted=self.logs.unlisted.granted(resource, ids))
         unasked = {name: count for name, count in self.unasked.items() if name != resource}
         ledger = self.ledger.granted(resource, ids, now_seconds=now_seconds, admitted=logs.admission.complete)
         return self._changed(ledger=ledger, logs=logs, unasked=unasked)
 
     def pod_lost(self) -> NodeState:
+        """Note that a pod has ended before any List showed its devices."""
         return replace(self, ledger=self.ledger.pod_lost())
 
     def offered(self, resource: ResourceName, ids: Ids, *, now_seconds: float) -> NodeState:
+        """Note that the kubelet offers these ids in a GetPreferredAllocation call, so they are free."""
         ledger = self.ledger.offered(resource, ids, listed=self.listed.devices.held, now_seconds=now_seconds)
         return self if ledger is self.ledger else self._changed(ledger=ledger)
 
     def written(self, checkpoint: IdsByResource | None, *, since: NodeState) -> NodeState:
+        """Note the devices in the kubelet's checkpoint.
+
+        ``since`` is the state at the time the file was opened.
+        """
         unlisted = self.logs.unlisted.written(checkpoint, ours=self.devices, since=since.logs.unlisted)
         return replace(self, logs=replace(self.logs, unlisted=unlisted))
 
     def announced(self, specs: Specs, *, now_seconds: float) -> NodeState:
+        """Note the pods that the API server reports on this node."""
         announced = self.logs.announced.announced(specs, now_seconds=now_seconds)
         return replace(self, logs=replace(self.logs, announced=announced))
 
     def kubelet_lost(self, *, now_seconds: float) -> NodeState:
+        """Note that the kubelet has disconnected, so that the next call may come from a new kubelet."""
         announced = self.logs.announced.forgotten(now_seconds=now_seconds)
         return replace(
             self, ledger=self.ledger.without_preference(), logs=replace(self.logs, announced=announced)
@@ -231,30 +249,36 @@ class NodeState:
 
     @property
     def complete(self) -> Collection[PodKey]:
+        """The pods that are known to have finished admission."""
         return self.logs.admission.complete
 
     @property
     def moving(self) -> frozenset[PodKey]:
+        """The pods that may be under admission, and whose List entries have just appeared or changed."""
         return self.logs.stability.moving(self.listed.taken_at_seconds)
 
     def open_until(self, resources: Collection[ResourceName], *, specs: Specs) -> float | None:
+        """Return until when the kubelet may call for these resources for a listed pod; else ``None``."""
         return self.logs.stability.open_until(
             self.listed, may_request=lambda pod: may_still_request(pod, resources, specs=specs)
         )
 
     def coming(self, specs: Specs) -> tuple[Pod, ...]:
+        """Return the pods that are bound to the node, and that are not listed yet or still ``moving``."""
         return self.logs.announced.coming(specs, self.listed, moving=self.moving)
 
     @property
     def unlisted(self) -> IdsByResource:
+        """The devices that are allocated in the kubelet's checkpoint, but neither listed nor in flight."""
         return self.logs.unlisted.held(self.listed.devices.held, in_flight=self.ledger.in_flight())
 
     def unshown(self, *, but: tuple[ResourceName, Ids] | None = None) -> IdsByResource:
-        """Return ``unlisted``, and what was granted before a List that should show it and does not.
+        """Return the ``unlisted`` devices and those in flight, except the devices ``but``.
 
-        It is an init container's, or of an admission that has failed since and free again; List does not
-        show which. ``but`` are the devices of the container under admission; with one there, or after a
-        while without any, whatever else was granted should be shown.
+        Use this only when the List should show all other grants: either ``but`` are the devices of the
+        container under admission, or no admission has run for a while. A device in the result then belongs to
+        an init container, or is free again after a failed admission. The List does not show which is the
+        case.
         """
         found = dict(self.unlisted)
         for resource, ids in self.ledger.in_flight().items():
@@ -263,10 +287,11 @@ class NodeState:
         return found
 
     def owners(self, *, but: ResourceName) -> dict[DeviceId, ResourceName]:
+        """Return the resource of each device that numaplace serves, except for the resource ``but``."""
         return {key: name for name, devices in self.devices.items() if name != but for key in devices}
 
     def holders(self, *, but: ResourceName) -> dict[DeviceId, ResourceName]:
-        """Return as which other resource a pod holds a device, ours or not."""
+        """Return the resource of each allocated device of any plugin, except for the resource ``but``."""
         return {
             key: name
             for held in (self.listed.devices.held, self.ledger.in_flight())
@@ -301,6 +326,7 @@ class NodeState:
         return None if snapshot is None else snapshot.in_use(resource)
 
     def candidates(self, resource: ResourceName) -> Collection[PodKey]:
+        """Return the pods for which the kubelet may be calling about this resource."""
         return self._under_admission(resource, self.ledger.latest).candidates
 
     def attribute_preference(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
@@ -360,7 +386,10 @@ class NodeState:
         return {name: amount for name, amount in usual.items() if name not in allocated}
 
     def granted_to(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
-        """Return who requested what was just granted, by a List that was sent during the call to us."""
+        """Return the container of the latest grant.
+
+        The List must have been requested during its admission.
+        """
         return attribute(self._under_admission(resource, self.ledger.previous), resource, size, specs=specs)
 
     def _under_admission(self, resource: ResourceName, latest: Grant | None) -> UnderAdmission:

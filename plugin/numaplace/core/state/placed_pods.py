@@ -1,8 +1,8 @@
 """Detects when a pod has all its devices, so that an Event can report its actual placement.
 
-A container gets one resource after another. A pod is therefore reported once it has finished admission
-(``core.state.admission``), or its List entry has been unchanged for a while: no later pod proves that the
-last pod of a burst has finished.
+A container gets one resource after another. A pod is therefore reported once a later pod proves that it has
+finished admission (``core.state.admission``). The last pod of a burst has no such proof, so a pod is also
+reported when its entry in the PodResources List has been unchanged for ``SETTLED_SECONDS``.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from numaplace.core.state.list_change import ListChange
 SETTLED_SECONDS = 2.0
 
 Holding = frozenset[tuple[str, ResourceName, frozenset[DeviceId]]]
-"""Container, resource, ids; List gives them in random order."""
+"""A pod's devices as (container, resource, ids). It is a set, because the List's order is random."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,9 +42,11 @@ class PlacedPodsLog:
         now_seconds: float,
         claiming: Collection[PodKey] = (),
     ) -> tuple[PlacedPodsLog, tuple[PodUse, ...]]:
-        """Return the next log and the pods that have settled; a pod that is not ``known`` yet has to wait.
+        """Return the next log, and the pods to report now.
 
-        ``claiming`` pods have devices through DRA. Those can become known after the List that shows the pod.
+        ``complete`` are the pods that have finished admission. A pod is not reported until its spec is
+        ``known``. The ``claiming`` pods have devices through DRA, which can become known after the List that
+        shows the pod.
         """
         first, before = self._seen is None, self._seen or {}
         seen = {key: before[key] for key in before.keys() & change.entries.keys() - change.pods.changed}

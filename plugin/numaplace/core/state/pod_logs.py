@@ -1,4 +1,4 @@
-"""Groups the records about pods that are updated after each List."""
+"""Groups the records about pods that are updated after each PodResources List."""
 
 from __future__ import annotations
 
@@ -33,6 +33,6 @@ class PodLogs:
         )
 
     def after_kubelet_restart(self) -> PodLogs:
-        """Forget what is true for one kubelet only: who is done with admission, and what it has listed."""
+        """Forget which pods have finished admission, and which devices the former kubelet has released."""
         unlisted = self.unlisted.after_kubelet_restart()
         return replace(self, admission=AdmissionLog(), stability=StabilityLog(), unlisted=unlisted)

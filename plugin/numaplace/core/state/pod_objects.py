@@ -1,4 +1,4 @@
-"""Compares two Lists by object identity.
+"""Compares two PodResources Lists by the identity of their pod objects.
 
 The List decoder returns the same object for an unchanged pod. Comparing or hashing a pod would cost as much
 as decoding it.
@@ -14,9 +14,10 @@ from numaplace.core.model.podresources import PodUse
 
 @dataclass(frozen=True, slots=True)
 class PodObjects:
-    """The pods of a List. ``gone`` and ``came`` are the difference from the pods ``before``.
+    """The pods of a List, and the objects that are ``gone`` from the List ``before``, or that ``came`` since.
 
-    ``by_id`` keeps each object alive, so that its id is not reused. A repeated object counts once.
+    A changed pod is in both, with its old and its new object. ``by_id`` keeps each object alive, so that its
+    id is not reused. A repeated object counts once.
     """
 
     pods: tuple[PodUse, ...] = ()
@@ -27,9 +28,11 @@ class PodObjects:
 
     @property
     def distinct(self) -> bool:
+        """Whether no object appears twice in ``pods``."""
         return len(self.by_id) == len(self.pods)
 
     def then(self, pods: tuple[PodUse, ...]) -> PodObjects:
+        """Compare the pods of the next List with these."""
         old, new = self.by_id, dict(zip(map(id, pods), pods, strict=True))
         changed = old.keys() ^ new.keys()
         gone = [old[one] for one in changed if one in old]

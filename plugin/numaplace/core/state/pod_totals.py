@@ -1,7 +1,8 @@
-"""Running totals of the resources that pods hold.
+"""Running totals of the resources that are allocated to pods.
 
-Few pods change between two Lists (``pod_objects``), so each pod's contribution is cached while it is listed.
-An empty cache gives the same results.
+Few pods change between two PodResources Lists (``pod_objects``). So each pod's *contribution* to the totals
+is cached while the pod is listed, and only changed pods are added or subtracted. An empty cache gives the
+same results.
 """
 
 from __future__ import annotations
@@ -28,9 +29,9 @@ from numaplace.core.state.usage import Tally, tally_of
 
 @dataclass(frozen=True, slots=True)
 class Contribution:
-    """One pod's device ids per resource, exclusive CPUs, and memory as (type, mask, bytes).
+    """One pod's device ids by resource, its exclusive CPUs, and its memory as (type, NUMA mask, bytes).
 
-    It does not depend on the topology: masks may hold nodes that the topology lacks.
+    It does not depend on the topology, so the masks may contain NUMA nodes that the topology lacks.
     """
 
     devices: tuple[tuple[ResourceName, frozenset[DeviceId]], ...]
@@ -39,7 +40,7 @@ class Contribution:
 
 
 def contribution_of(pod: PodUse) -> Contribution:
-    """Extract a pod. Pod-level CPUs and memory include the containers' (``server_v1.go``, GetPodCPUs)."""
+    """Return a pod's resources. Pod-level CPUs and memory include the containers' (``server_v1.go``)."""
     devices = ids_by_resource(block for container in pod.containers for block in container.devices)
     pod_level = {block.type for block in pod.memory}
     inner = (
@@ -58,7 +59,7 @@ def contribution_of(pod: PodUse) -> Contribution:
 
 @dataclass(frozen=True, slots=True)
 class ResourceState:
-    """One device resource: its table, the ids in use, and the tally of both."""
+    """One device resource: all its devices, the ids in use, and a *tally* that counts both by NUMA node."""
 
     table: DeviceTable
     in_use: frozenset[DeviceId]
@@ -132,15 +133,15 @@ class ContributionCache:
     _cpus: tuple[NodeCapacity | None, frozenset[int], Tally] = (None, frozenset(), Tally())
 
     def totals(self, pods: tuple[PodUse, ...]) -> Totals:
-        """Return what ``pods`` hold together, and forget the pods that are not among them.
+        """Return the total resources of ``pods``, and forget all other pods.
 
-        Only pods that came or went since the last call are added or taken away. The same object twice in
-        ``pods`` counts once.
+        Only the pods that differ from those of the last call are added or subtracted. An object that appears
+        twice in ``pods`` counts once.
         """
         return self._totals if pods is self._objects.pods else self.totals_after(self._objects.then(pods))
 
     def totals_after(self, objects: PodObjects) -> Totals:
-        """Do as ``totals`` for pods that have been compared already, mostly with those of the last call."""
+        """Return the same as ``totals``, for pods that have already been compared with the previous List."""
         if objects.before is not self._objects.pods:
             return self.totals(objects.pods)
         for gone in objects.gone:
@@ -169,7 +170,10 @@ class ContributionCache:
         return table
 
     def state(self, resource: ResourceName, table: DeviceTable, in_use: frozenset[DeviceId]) -> ResourceState:
-        """Return a resource with these ids in use. Unhealthy and unknown devices count in neither figure."""
+        """Return the resource's state with these ids in use.
+
+        The tally omits unhealthy and unknown devices.
+        """
         old = self._states.get(resource)
         if old is None or old.table is not table:
             old = ResourceState(table, frozenset(), Tally())

@@ -1,8 +1,10 @@
-"""The fingerprint of a set of pods, by which a scheduler knows which pods a node's zones account for.
+"""Computes the pod fingerprint of a NodeResourceTopology, which tells a scheduler which pods it accounts for.
 
-Reimplements github.com/k8stopologyawareschedwg/podfingerprint v0.2.2, and two versions of scheduler-plugins'
-``resourcerequests.AreExclusiveForPod``. Up to v0.34.7 it counts every container and every extended resource.
-Later (dd26e302, 2f4c972e) it skips init containers other than sidecars, and resources that are in no zone.
+This reimplements github.com/k8stopologyawareschedwg/podfingerprint v0.2.2. The fingerprint may cover only the
+pods with exclusive resources, for which scheduler-plugins has had two rules
+(``resourcerequests.AreExclusiveForPod``). Up to v0.34.7, every container and every extended resource counts.
+Later versions (dd26e302, 2f4c972e) skip init containers other than sidecars, and resources that are in no
+zone of the NodeResourceTopology.
 """
 
 from __future__ import annotations
@@ -29,7 +31,10 @@ class FingerprintMethod(StrEnum):
 
 
 def fingerprint(pods: Iterable[PodKey]) -> Generator[None, None, str]:
-    """Return the fingerprint of the pods, in whatever order they come; one pod in each step."""
+    """Return the fingerprint of the pods, in any order.
+
+    It yields after each pod, so that other work can run.
+    """
     hashes = []
     for pod in pods:
         hashes.append(_hash(pod))
@@ -48,8 +53,8 @@ def _hash(pod: PodKey) -> int:
 class ExclusiveRequests:
     """The requests of a pod that decide whether a scheduler counts it.
 
-    ``in_any_container`` is the verdict of v0.34.7. The other fields describe app containers and sidecars:
-    whether they request exclusive CPUs or memory, and their extended resources.
+    ``in_any_container`` is the result of the older rule. The other fields are the inputs of the newer rule:
+    whether app containers or sidecars request exclusive CPUs or memory, and their extended resources.
     """
 
     in_any_container: bool

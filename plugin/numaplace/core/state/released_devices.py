@@ -1,9 +1,10 @@
 """Finds the devices that the kubelet's checkpoint names for pods that have ended.
 
 The kubelet removes an ended pod from its checkpoint only at the next admission, before it computes any hint
-(``UpdateAllocatedDevices``). ``unlisted_devices`` covers the pods that a List has shown. After a reboot,
-however, the kubelet rejects the node's pods before the daemon has listed them. Their devices would look like
-those of init containers, and the first replacement could not be steered.
+(``UpdateAllocatedDevices``). ``unlisted_devices`` recognizes such devices if a PodResources List has shown
+their pod. After a reboot, however, the kubelet rejects the node's pods before the daemon has listed them.
+Their devices would then look like those of init containers, and numaplace could not steer the first
+replacement pod.
 """
 
 from __future__ import annotations
@@ -18,10 +19,11 @@ from numaplace.core.state.attribution import Specs
 def released_devices(
     checkpoint: Mapping[tuple[str, str], Sequence[DeviceBlock]], active: Specs, *, listed: Collection[PodKey]
 ) -> IdsByResource:
-    """Return no devices unless the API server's ``active`` pods are exactly the kubelet's ``listed`` ones.
+    """Return the checkpoint's devices that belong to no ``active`` pod of the API server.
 
-    ``checkpoint`` has the devices by pod UID and container name. A static pod has another UID at the API
-    server, so an entry also stays if any active pod has an init container of that name.
+    The result is empty unless those pods are exactly the ones that the kubelet has ``listed``. ``checkpoint``
+    has the devices by pod UID and container name. A static pod has another UID at the API server, so an entry
+    also counts as in use if any active pod has an init container of that name.
     """
     if active.dropped or active.pods.keys() != set(listed):
         return {}

@@ -1,6 +1,8 @@
-"""The allocation state of one Kubernetes node at one moment, per resource and set of NUMA nodes.
+"""The allocation state of one Kubernetes node at one moment, by resource and set of NUMA nodes.
 
-A device is in use if PodResources lists it or its grant is in flight, unless the kubelet is offering it now.
+A device is in use if the PodResources List shows it, or if numaplace has *granted* it in an Allocate response
+that no List shows yet. However, it is free if the kubelet is *offering* it in a GetPreferredAllocation call.
+
 Init containers are never listed (kubernetes/kubernetes#126765), so their devices are known only from grants.
 Only exclusive CPUs count, because the shared pool is not reported (kubernetes/kubernetes#102190).
 """
@@ -25,28 +27,34 @@ NO_STATE = ResourceState(EMPTY_TABLE, frozenset(), Tally())
 NOTHING_HELD: IdsByResource = {}
 
 Held = tuple[ResourceName, int, int]
-"""(resource, mask of NUMA nodes, amount). The mask is 0 without topology; memory is on all nodes of it."""
+"""A resource, the bit mask of its NUMA nodes (0 if it has none), and an amount.
+
+The amount of a memory block is that of all its NUMA nodes together.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The allocation state at ``taken_at_seconds`` of the caller's monotonic clock.
-
-    ``tallies`` count exclusive CPUs, bytes or devices by resource; an unknown resource reads as empty.
-    ``device_states`` cover the device resources. ``memory_groups`` are the sets of several NUMA nodes from
-    which containers have memory: the kubelet uses such a set as a whole or not at all (``calculateHints``).
-    ``reserved_in_use`` are exclusive CPUs that are not allocatable, and count in no tally. The kubelet may
-    assign them if a core is partly reserved or offline.
-    """
+    """The allocation state at ``taken_at_seconds`` of the caller's monotonic clock."""
 
     topology: NumaTopology
     taken_at_seconds: float
     pods: tuple[PodUse, ...] = ()
     tallies: Mapping[ResourceName, Tally] = field(default_factory=dict)
+    """The allocatable and allocated exclusive CPUs, bytes or devices of each resource."""
     device_states: Mapping[ResourceName, ResourceState] = field(default_factory=dict)
+    """The single devices of each device resource."""
     cpu_masks: Mapping[int, int] = field(default_factory=dict, repr=False)
     memory_groups: frozenset[int] = frozenset()
+    """The masks of several NUMA nodes from which containers have memory.
+
+    The kubelet uses such a group as a whole or not at all (``calculateHints``).
+    """
     reserved_in_use: frozenset[int] = frozenset()
+    """Exclusive CPUs that are not allocatable, and count in no tally.
+
+    The kubelet may assign them if a core is partly reserved or offline.
+    """
     _devices: dict[ResourceName, Mapping[DeviceId, DeviceState]] = field(
         default_factory=dict, compare=False, repr=False, init=False
     )
@@ -64,11 +72,11 @@ class Snapshot:
         return 0 if tally is None else tally.score(mask)
 
     def per_node(self, resource: ResourceName) -> Mapping[int, Usage]:
-        """Return the usage of each single NUMA node. The sum counts a device of several nodes repeatedly."""
+        """Return the usage of each NUMA node. A device of several NUMA nodes counts on each of them."""
         return {node: self.usage(resource, 1 << node) for node in self.topology.nodes}
 
     def off_nodes(self, resource: ResourceName) -> Usage:
-        """Return the usage of the devices without a NUMA node: those count for no set of NUMA nodes."""
+        """Return the usage of the devices without a NUMA node, which ``usage`` counts for no mask."""
         state = self.device_states.get(resource, NO_STATE)
         devices = {device for device, mask in state.table.healthy.items() if not mask}
         return Usage(len(devices), len(devices & state.in_use))
@@ -78,7 +86,7 @@ class Snapshot:
         return self.device_states.get(resource, NO_STATE).in_use
 
     def devices(self, resource: ResourceName) -> Mapping[DeviceId, DeviceState]:
-        """Return the state of each device. One in use that its source does not know reads as unhealthy."""
+        """Return the state of each device. An unknown device that is in use counts as unhealthy."""
         found = self._devices.get(resource)
         if found is None:
             found = self._devices[resource] = self._states_of(resource)
@@ -88,9 +96,9 @@ class Snapshot:
         return max((usage.free for usage in self.per_node(resource).values()), default=0)
 
     def containers_per_node(self) -> Mapping[int, int]:
-        """Return how many containers hold something on each NUMA node (KEP-6007, numa_container_count).
+        """Return how many containers have resources on each NUMA node (KEP-6007, ``numa_container_count``).
 
-        A container counts for every node that its devices, exclusive CPUs and memory touch.
+        A container counts on every NUMA node of its devices, exclusive CPUs and memory.
         """
         counts = dict.fromkeys(self.topology.nodes, 0)
         for pod in self.pods:
@@ -106,7 +114,7 @@ class Snapshot:
         return mask
 
     def held(self, container: ContainerUse) -> Iterator[Held]:
-        """Yield what a container has: each device, each exclusive CPU, each block of memory."""
+        """Yield each device, exclusive CPU and block of memory of the container."""
         known = self.topology.mask
         seen = set()
         for block in container.devices:
@@ -159,14 +167,13 @@ def build_snapshot(
 ) -> Snapshot:
     """Build the snapshot of one PodResources List.
 
-    ``devices`` are our own resources: their records decide nodes and health. Other device resources are read
-    from ``allocatable``; one of their devices that is allocated but not allocatable is unhealthy, and counts
-    in neither figure. ``granted`` are our grants in flight, ``offered`` what the kubelet offers in the call
-    being answered: free, whatever the List says. A device of two pods counts once.
+    ``devices`` are those of numaplace's own resources, and decide their NUMA nodes and health. Other device
+    resources are read from ``allocatable``. If one of their devices is allocated but not allocatable, it is
+    unhealthy, and counts in no tally. ``granted`` devices are in use, and ``offered`` ones are free,
+    regardless of the List. A device that two pods have counts once.
 
-    With ``cache`` and the same ``PodUse``, ``devices`` (per resource) and ``allocatable`` objects as before,
-    only changed pods are read again. Never raises for invalid values: node ids that the topology does not
-    have are no topology, blocks of no size are skipped.
+    With a ``cache``, only changed objects are read again: pods, ``allocatable``, and each resource's devices.
+    Invalid values raise no error. NUMA nodes that the topology lacks, and empty memory blocks, are ignored.
     """
     cache = ContributionCache() if cache is None else cache
     counted = tuple(pods)
@@ -179,7 +186,7 @@ def build_snapshot(
     nothing: frozenset[DeviceId] = frozenset()
     states: dict[ResourceName, ResourceState] = {}
     for resource in tables.keys() | listed.keys() | granted.keys():
-        # Listed ones alone, in nearly every snapshot: then the set is taken as it is.
+        # Usually only listed devices are in use. Their set is then not copied, so the cache recognizes it.
         in_use = listed.get(resource, nothing)
         if resource in granted:
             in_use |= granted[resource]

@@ -1,8 +1,9 @@
 """Decides from elapsed time that a pod has finished admission.
 
 ``core.state.admission`` needs a later pod as proof, and the last pod has none. A pod therefore also counts as
-finished when its List entry has been unchanged for a while. The wait is longer where a mistake would harm a
-container that is waiting for a vendor plugin.
+finished when its entry in the PodResources List has been unchanged for a while. ``moving`` allows
+``QUIET_SECONDS`` for that. ``open_until`` allows much longer, for callers whose mistake would harm a
+container that is waiting for a slow vendor plugin.
 """
 
 from __future__ import annotations
@@ -21,11 +22,12 @@ QUIET_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class StabilityLog:
-    """Records since when the List entries of the pods that may be under admission have been unchanged."""
+    """Records when the List entry of each pod that may be under admission last changed."""
 
     _since: Mapping[PodKey, float] = field(default_factory=dict, repr=False)
 
     def after_list(self, change: ListChange, complete: frozenset[PodKey]) -> StabilityLog:
+        """Note a List. The ``complete`` pods are known to have finished admission, and are forgotten."""
         now, before = change.taken_at_seconds, self._since
         return StabilityLog(
             {
@@ -35,14 +37,15 @@ class StabilityLog:
         )
 
     def moving(self, taken_at_seconds: float) -> frozenset[PodKey]:
+        """Return the pods whose entries changed less than ``QUIET_SECONDS`` before this time."""
         return frozenset(
             key for key, since in self._since.items() if taken_at_seconds - since < QUIET_SECONDS
         )
 
     def open_until(self, change: ListChange, *, may_request: Callable[[PodUse], bool]) -> float | None:
-        """Return until when a pod may be under admission that can request more; ``None``: there is none.
+        """Return until when a pod that ``may_request`` more devices may be under admission; else ``None``.
 
-        A vendor's plugin may take its time over a container whose NUMA node is chosen already.
+        A vendor plugin may respond slowly, while the kubelet has already chosen the container's NUMA nodes.
         """
         now = change.taken_at_seconds
         ends = [

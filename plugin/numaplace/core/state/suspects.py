@@ -1,11 +1,12 @@
-"""Narrows down the pod of a grant that no GetPreferredAllocation has identified.
+"""Narrows down the pod of a *grant*, which is an Allocate response, if no GetPreferredAllocation preceded it.
 
-The first List after a grant has its pod, unless that has ended. If the List lacks the devices, their pod
-requests more devices than the List shows. Such a pod is a *suspect*, and without any the devices are free.
+The first PodResources List after a grant shows its pod, unless that has ended. If the List lacks the granted
+devices, their pod must request more devices than the List shows for it. Each such pod is a *suspect*. If
+there is no suspect, the devices are free.
 
-For example, a pod takes the four GPUs of a NUMA node, for which the kubelet requests no preference. If an
-init container has them, the pod is a suspect, and its VFs follow these GPUs. If the pod has been deleted, and
-all other pods are listed with their GPUs, no suspect is left.
+For example, a pod takes all four GPUs of a NUMA node, so the kubelet skips GetPreferredAllocation. If an init
+container has them, the pod is a suspect, and its VFs follow these GPUs. If the pod has been deleted, and all
+other pods are listed with their GPUs, no suspect is left.
 """
 
 from __future__ import annotations
@@ -19,7 +20,10 @@ from numaplace.core.state.list_change import ListChange
 
 
 def narrowed(ledger: GrantLedger, change: ListChange, specs: Callable[[], Specs]) -> GrantLedger:
-    """Return the ledger with the suspects of this List. A restarted kubelet may not list all pods yet."""
+    """Return the ledger with the suspects according to this List.
+
+    The first List of a restarted kubelet is skipped, because it may not have all pods yet.
+    """
     grants = ledger.unexplained(change)
     if not grants or change.is_after_restart:
         return ledger

@@ -1,4 +1,4 @@
-"""Finds pods that are bound to the node, but whose exclusive resources are not all in the latest List.
+"""Finds pods that are bound to the node, but whose exclusive resources PodResources does not fully list yet.
 
 A scheduler must keep its reservation for such a pod until the NodeResourceTopology zones include it.
 """
@@ -15,9 +15,9 @@ from numaplace.core.state.pods_fingerprint import has_exclusive_resources
 
 
 def is_unaccounted(state: NodeState, specs: Specs) -> bool:
-    """Return whether there is such a pod; ``specs`` are those of the API server.
+    """Return whether the node has such a pod. ``specs`` are those of the API server.
 
-    One that Lists have shown unchanged for a moment has what it gets, whatever its spec says.
+    A pod whose List entry has been unchanged for a moment counts as complete, even if its spec requests more.
     """
     listed = state.listed
     if listed.observation is None:
@@ -33,7 +33,10 @@ def is_unaccounted(state: NodeState, specs: Specs) -> bool:
 
 
 def _has_all(use: PodUse, spec: Pod, allocatable: Allocatable) -> bool:
-    """Return whether each container has what it requests; init containers are not listed."""
+    """Return whether each container has all that it requests.
+
+    Init containers are not listed, so are skipped.
+    """
     listed = {one.name: one for one in use.containers}
     devices = {block.resource for block in allocatable.devices}
     for container in spec.in_order:

@@ -1,11 +1,11 @@
-"""Finds devices that are allocated in the kubelet's checkpoint, but missing from PodResources.
+"""Finds devices that are allocated in the kubelet's checkpoint, but missing from the PodResources List.
 
-They belong to init containers, which are never listed. A pod keeps the devices that no later container reuses
-until it terminates (``devicesToReuse``).
+They belong to init containers, which are never listed. If no later container reuses such a device, the pod
+keeps it until it terminates (``devicesToReuse``).
 
 The checkpoint may be stale, because the kubelet records a release only with its next change. So a device that
-has disappeared from List counts as free: until we grant it again or, for another plugin's device, until the
-checkpoint is rewritten.
+has disappeared from the List counts as free. That lasts until numaplace allocates it again or, for another
+plugin's device, until the checkpoint is rewritten.
 """
 
 from __future__ import annotations
@@ -22,12 +22,18 @@ class UnlistedLog:
     """An immutable record of the checkpoint's devices, and of those that have been released since."""
 
     _written: IdsByResource = field(default_factory=dict)
+    """The devices in the checkpoint."""
     _ended: IdsByResource = field(default_factory=dict)
+    """The devices that have disappeared from the List."""
 
     def written(
         self, found: IdsByResource | None, *, ours: Collection[ResourceName], since: UnlistedLog
     ) -> UnlistedLog:
-        """Note what was found in the checkpoint, which is at least as new as ``since``."""
+        """Note the devices that were ``found`` in a new checkpoint. numaplace serves the resources ``ours``.
+
+        ``since`` is the log at the time the file was opened. The checkpoint reflects all releases in that
+        log.
+        """
         if not found and not self._written:
             return self
         ended = {
@@ -50,12 +56,16 @@ class UnlistedLog:
         return replace(self, _ended=ended)
 
     def granted(self, resource: ResourceName, ids: Collection[DeviceId]) -> UnlistedLog:
+        """Note an Allocate response of numaplace with these ids, which no longer count as released."""
         return replace(
             self, _ended={**self._ended, resource: self._ended.get(resource, NO_IDS).difference(ids)}
         )
 
     def held(self, listed: IdsByResource, *, in_flight: IdsByResource) -> IdsByResource:
-        """Return the devices that a container may hold, beside ``listed`` ones and grants ``in_flight``."""
+        """Return the checkpoint's devices that are not released, not ``listed``, and not ``in_flight``.
+
+        The latter are numaplace's own allocations that no List shows yet.
+        """
         found = {}
         for resource, ids in self._written.items():
             known = (listed, self._ended, in_flight)

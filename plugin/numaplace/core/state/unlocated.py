@@ -1,4 +1,7 @@
-"""Finds the devices that the measures leave out, so that a count of 0 is not taken for a good placement."""
+"""Finds the GPUs and NICs whose position is unknown, so that their placement cannot be judged.
+
+Reports name them, because a count of 0 split containers or far NICs would otherwise look like a good result.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from numaplace.core.model.topology import NumaTopology
 
 
 def without_numa_node(located: LocatedResources, topology: NumaTopology) -> list[ResourceName]:
-    """Return the resources with GPUs or NICs that lack a NUMA node, and so never count as split."""
+    """Return the resources with GPUs or NICs that lack a NUMA node, and so never make a container split."""
     if len(topology.nodes) < 2:
         return []
     return [
@@ -30,7 +33,7 @@ def without_pci_path(located: LocatedResources) -> list[ResourceName]:
 
 
 def _gpus_and_nics(located: LocatedResources) -> Iterator[tuple[ResourceName, Located]]:
-    """Yield the resources whose devices are particular GPUs or NICs."""
+    """Yield the resources of GPUs and NICs, except those whose ids stand for no particular device."""
     for name, resource in sorted(located.items()):
         if (
             resource.ports

@@ -1,9 +1,8 @@
-"""Allocatable and allocated amounts per set of NUMA nodes.
+"""Counts allocatable and allocated amounts by set of NUMA nodes, each given as a bit mask.
 
-Every resource is reduced to groups: (mask, allocatable, allocated), one per distinct set of NUMA nodes that
-its units belong to. A unit counts for a mask when any of its nodes is in the mask, and it counts once, as in
-the kubelet's device manager (``topology_hints.go``, generateDeviceTopologyHints). So the cost of a question
-is the number of distinct sets, not of units.
+The *units* of a resource, such as devices or CPUs, are grouped by their masks. A unit counts once for a mask
+if any of its NUMA nodes is in the mask, as in the kubelet's device manager (``generateDeviceTopologyHints``).
+So the cost of a query depends on the number of groups, not on the number of units.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ class DeviceState:
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """One resource's groups. Answers are kept, for a decision reads the same masks many times."""
+    """The groups of one resource. Sums are cached, because a decision reads the same masks many times."""
 
     groups: tuple[Group, ...] = ()
     _amounts: dict[int, tuple[int, int]] = field(default_factory=dict, compare=False, repr=False)
@@ -75,21 +74,25 @@ class Tally:
 
 
 def tally_of(capacity: Mapping[int, int], used: Mapping[int, int]) -> Tally:
-    """Return the tally of amounts per mask; units without topology (mask 0) belong to no node set."""
+    """Return the tally of these amounts by mask.
+
+    Units without a NUMA node have the mask 0, and are left out.
+    """
     masks = sorted({*capacity, *used})
     amounts = {mask: (capacity.get(mask, 0), used.get(mask, 0)) for mask in masks if mask}
     groups = tuple([(mask, has, in_use) for mask, (has, in_use) in amounts.items()])
-    # Groups rarely share a NUMA node. Where none do, each one is the answer for its own mask.
+    # Groups rarely share a NUMA node. If none do, the sum for each group's mask is already known.
     return Tally(groups, amounts if sum(masks) == union_of(masks) else {})
 
 
 def node_memory(blocks: Iterable[tuple[int, int]], capacity: Mapping[int, int]) -> dict[int, int]:
-    """Return the bytes allocated per single-node mask, for blocks of (mask, bytes).
+    """Return the allocated bytes by the mask of a single NUMA node, for memory blocks of (mask, bytes).
 
-    A block's size belongs to its set of nodes. Blocks of one node come first; each of the others then takes
-    what is free on its nodes in ascending order, as the static memory manager does (``policy_static.go``,
-    updateMachineState). What exceeds the capacity stays on the last node: nothing allocated is hidden.
-    The List has no order, so wider blocks are taken narrow first, then by mask and size.
+    PodResources does not say how a block of several NUMA nodes is divided among them. So the blocks of one
+    NUMA node are counted first. Each other block then fills its NUMA nodes in ascending order, as the static
+    memory manager does (``updateMachineState``). Bytes beyond the capacity count on its last NUMA node, so
+    that none are lost. The List has no order, so these blocks are sorted by number of NUMA nodes, mask and
+    size.
     """
     used: dict[int, int] = {}
     spread = []

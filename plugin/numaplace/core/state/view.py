@@ -1,4 +1,4 @@
-"""The node as every report sees it: all holdings and the effective policy in one immutable value.
+"""The node as every report sees it: all allocations and the effective policy in one immutable value.
 
 The kubelet's PodResources API does not show the CPUs and memory that numaplace assigns through NRI.
 ``NodeView.with_nri`` is the only place that joins the two; ``with_claims`` adds DRA devices. Admission does
@@ -27,7 +27,7 @@ Devices = Mapping[ResourceName, Mapping[DeviceId, Device]]
 
 @dataclass(frozen=True, slots=True)
 class AlignmentPolicy:
-    """The policy that admits pods: the kubelet's Topology Manager, or ``placement`` under NRI.
+    """The policy that admits pods: the kubelet's Topology Manager policy or, with NRI, ``placement.policy``.
 
     ``scoring`` has the kubelet's own strategy and weights (from 1.38), if it has a strategy.
     """
@@ -145,7 +145,10 @@ class NodeView:
         )
 
     def with_claims(self, claims: Claims) -> NodeView:
-        """Add the DRA devices and their holders. Not for a view from which the kubelet is predicted."""
+        """Add the DRA devices and the containers that have claimed them.
+
+        The kubelet's managers do not see these devices, so do not use the result to predict the kubelet.
+        """
         if not claims.devices:
             return self
         snapshot = replace(claims.counted_in(self.snapshot), pods=tuple(claims.joined(self.pods)))
@@ -170,7 +173,8 @@ class NodeView:
             devices=self.devices,
             granted=self.granted,
             taken_at_seconds=self.snapshot.taken_at_seconds,
-            # The cache would forget all pods, and read them again for the next call.
+            # With no pods, the cache would forget all of them, and would have to read them again in the next
+            # call.
             cache=self._cache if remaining else None,
         )
 

@@ -38,7 +38,7 @@ def zones_of(view: NodeView) -> Zones:
     total = Counter[ResourceName]()
     for amounts in machine.values():
         total.update(amounts)
-    # By mask: there may be thousands of devices, and few sets of NUMA nodes.
+    # Count by NUMA mask first, because there may be thousands of devices, but only a few masks.
     devices = {
         resource: Counter(device.mask for device in state.table.free.values())
         for resource, state in snapshot.device_states.items()
