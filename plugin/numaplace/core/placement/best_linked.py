@@ -1,7 +1,8 @@
-"""The sets of GPUs among which a plugin that chooses by links sees no difference.
+"""Finds the sets of GPUs that have the most direct links, such as NVLink bridges or AMD's XGMI.
 
-Such a plugin overrules a placement that costs a link, and then breaks its ties without regard to NICs, CPUs
-or sockets. numaplace therefore chooses again, among these sets.
+Some vendor plugins choose by links, and overrule a placement that has fewer of them than another set. They
+then take any of the best-linked sets, without regard to NICs, CPUs or sockets. numaplace therefore chooses
+again, among those sets, so that the plugin accepts its choice.
 
 For example, ``a b``, ``c d`` and ``e f`` are linked, and a pod requests two GPUs and the NICs beside ``d``
 and ``e``. Those GPUs have no link, so AMD's plugin would take ``a b``. With ``c d``, one GPU keeps its NIC.
@@ -20,6 +21,7 @@ from numaplace.core.placement.candidates import MAX_COMBINATIONS
 from numaplace.core.placement.index import DeviceIndex
 
 SetsByMask = dict[int, list[Ids]]
+"""Sets of GPUs, by the bit mask of their NUMA nodes."""
 
 
 def better_linked_sets(
@@ -32,8 +34,9 @@ def better_linked_sets(
 ) -> SetsByMask:
     """Return the sets with the most links, and of those the ones on the fewest NUMA nodes.
 
-    Each includes the ``musts``. There are none if ``chosen`` has as many links, or if there are too many sets
-    to compare, which takes more than ten GPUs.
+    ``groups`` are the groups of linked GPUs. Each set is as large as ``chosen``, and contains
+    ``must_include``. The result is empty if ``chosen`` already has the most links. It is also empty if there
+    are too many sets to compare, which happens only with more than ten available GPUs.
     """
     count = len(chosen) - len(must_include)
     if len(chosen) < 2 or comb(len(available), count) > MAX_COMBINATIONS:

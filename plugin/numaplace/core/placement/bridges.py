@@ -1,15 +1,15 @@
 """Learns from NVIDIA's plugin which GPUs share an NVLink bridge.
 
-Only the plugin knows the bridges, and it ignores them in a request for one GPU. For a larger request it
-returns the best-linked set, and the first in the order of the call among equal ones
-(``bestEffortPolicy.Allocate`` of go-gpuallocator). So a set is a *bridge* if the plugin returns it again when
-all its GPUs but one come last. These calls allocate nothing.
+Only the plugin knows the bridges, and it ignores them in a request for one GPU. For a larger request, its
+GetPreferredAllocation returns the best-linked set. Among equally linked sets, it takes the first in the order
+of the available ids (``bestEffortPolicy.Allocate`` of go-gpuallocator). So a set is a *bridge* if the plugin
+returns it again when all its GPUs but one come last. These calls allocate nothing.
 
-For example, the plugin takes ``a b`` from ``a b c d``. It then gets ``a c d b``, and must include ``a``.
-If it takes ``a b`` again, that is a bridge. If it takes ``a c``, there are none.
+For example, the plugin takes ``a b`` from ``a b c d``. It then gets ``a c d b``, and must include ``a``. If
+it takes ``a b`` again, that is a bridge. If it takes ``a c``, there are no bridges.
 
-The responses do not say why a set is better, so a PCIe switch or a NUMA node can pass for a bridge.
-``core.model.links`` leaves out the latter.
+The responses do not say why a set is better, so the GPUs of a PCIe switch or of a NUMA node can be mistaken
+for a bridge. ``core.model.links`` discards the bridges that are only NUMA nodes.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from numaplace.core.model.pod import PodOverride
 from numaplace.core.placement.call import Resource
 
 MIN_GPUS, MAX_GPUS = 3, 10
-"""For one call. Fewer GPUs leave no choice, and the plugin's time grows steeply with more."""
+"""The number of GPUs in one call. Fewer leave no choice, and the plugin's time grows steeply with more."""
 PAIR, QUAD = 2, 4
 """The numbers of GPUs that a bridge can join."""
 
@@ -34,9 +34,10 @@ BridgeSearch = Generator[PreferredCall, Sequence[DeviceId], list[Ids]]
 
 
 def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids) -> list[Gpus]:
-    """Return the healthy GPUs whose bridges matter, unless all of them are ``known``.
+    """Return the groups of healthy GPUs for ``learn_bridges``, except groups whose GPUs are all ``known``.
 
-    A bridge can join NUMA nodes, so the whole machine is one set unless it is too large for the plugin.
+    Bridges matter only if pods may be packed, and NVIDIA's plugin chooses the GPUs. A bridge can join NUMA
+    nodes, so all GPUs form one group. If that is too large for the plugin, each NUMA node is a group.
     """
     settings, index = resource.settings, resource.index
     may_pack = settings.strategy is Strategy.MOST_ALLOCATED or PodOverride.STRATEGY in settings.pod_overrides
@@ -56,7 +57,8 @@ def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids)
 def learn_bridges(resource: ResourceName, gpus: Gpus) -> BridgeSearch:
     """Find the bridges among the GPUs, with at most 10 calls."""
     bridges = yield from _find_pairs(resource, gpus)
-    # The plugin pads any other number of GPUs, and its best set could then contain the padding.
+    # The plugin divides the GPUs into sets of the requested size, and pads their number to a multiple of it.
+    # Its best set of four could contain that padding, so this is only tried with exactly eight GPUs.
     if len(gpus) == 2 * QUAD:
         bridges += yield from _find_quads(resource, tuple(gpus))
     return bridges
@@ -72,8 +74,8 @@ def _find_pairs(resource: ResourceName, gpus: Gpus) -> BridgeSearch:
         best = tuple(gpu for gpu in remaining if gpu in response)
         if len(best) != PAIR:
             break
-        # The last two GPUs of a NUMA node beat all others that are left, even without a bridge. So a GPU of
-        # an earlier bridge competes too, if possible from that NUMA node.
+        # The last two GPUs of a NUMA node beat all remaining pairs, even without a bridge. So a GPU of an
+        # earlier bridge competes too, if possible one of that NUMA node.
         earlier = sorted(
             (gpu for gpu in gpus if gpu not in remaining), key=lambda gpu: gpus[gpu] != gpus[best[0]]
         )
@@ -99,6 +101,9 @@ def _find_quads(resource: ResourceName, gpus: tuple[DeviceId, ...]) -> BridgeSea
 def _with_rivals_first(
     resource: ResourceName, best: Sequence[DeviceId], rivals: Sequence[DeviceId]
 ) -> PreferredCall:
-    """Return a call to which the plugin responds with ``best`` only if no rival is as good a partner."""
+    """Return a call that offers the ``rivals`` before all but the first GPU of ``best``.
+
+    The plugin then returns ``best`` only if it is better linked than any set with a rival.
+    """
     first, *partners = best
     return PreferredCall(resource, (first, *rivals, *partners), (first,), len(best))

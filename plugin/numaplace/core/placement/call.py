@@ -24,29 +24,40 @@ from numaplace.util.deadline import Interrupt, never
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """One served resource. ``has_preference``: a vendor's plugin answers GetPreferredAllocation for it."""
+    """A resource that numaplace serves: its devices and its settings."""
 
     index: DeviceIndex
     settings: PlacementSettings
     has_preference: bool = False
+    """Whether the resource has a vendor plugin that implements GetPreferredAllocation."""
     sharing: Sharing = NOT_LOCATED.sharing
+    """Whether the devices are whole cards or shares of cards, such as time slices."""
 
     @property
     def leads(self) -> bool:
-        """Whether its devices may end up anywhere, so that a container's other devices have to follow."""
+        """Whether the devices may end up on other NUMA nodes than numaplace prefers.
+
+        That happens if the vendor plugin has the last word, or if shares are taken from the least busy cards.
+        Such devices are chosen first, so that the container's other devices can follow them.
+        """
         return self.settings.chooser is Chooser.VENDOR and bool(self.has_preference or self.sharing.card)
 
 
 @dataclass(frozen=True, slots=True)
 class NodeFacts:
-    """The node at the time of a call. ``freed_at`` returns when a resource's free devices became free."""
+    """The node at the time of a call."""
 
     topology: NumaTopology
     snapshot: Snapshot | None
+    """The allocation state; ``None`` before the first PodResources List."""
     located: LocatedResources
+    """The kind and the PCI positions of each resource's devices."""
     resources: Mapping[ResourceName, Resource]
+    """The call's resource, and the pod's other resources that numaplace serves."""
     freed_at: Callable[[ResourceName], Mapping[DeviceId, float]]
+    """Returns the time in seconds at which each free device of a resource became free."""
     interrupt: Interrupt = never
+    """Is called during long searches, and raises ``TimeoutError`` after the deadline."""
 
     def masks(self, resource: ResourceName) -> Mapping[DeviceId, int]:
         """Return the NUMA mask of each device, also for a resource that another plugin serves."""
@@ -58,20 +69,23 @@ class NodeFacts:
 
 @dataclass(frozen=True, slots=True)
 class DeviceRequest:
-    """The kubelet's call, and the container behind it as far as it is known.
+    """A request for ``size`` devices of a resource, with the container that it is for.
 
-    ``available`` is free of ``must_include``.
-    ``within`` is the mask of the NUMA nodes that a strict policy confines it to; 0 for any. ``free_cpus``
-    count by NUMA node, if exclusive CPUs follow the devices. ``fitting`` is the result of ``fitting_masks``,
-    if the caller has it. A predicted call has the Topology Manager's ``affinity`` of the real one.
+    It is made from the kubelet's GetPreferredAllocation call, or predicted for a later call (``upcoming``).
     """
 
     resource: ResourceName
     available: Ids
+    """The devices to choose from. Unlike in the kubelet's message, the must-include devices are left out."""
     must_include: tuple[DeviceId, ...]
+    """The devices that the kubelet has already fixed. They count towards ``size``."""
     size: int
     requester: Requester = field(default_factory=Requester)
     strict_mask: int = 0
+    """The NUMA nodes to which a strict ``placement.policy`` confines the container; 0 for any."""
     affinity: int | None = None
+    """Only in a predicted request: the Topology Manager's NUMA nodes, as the real call has revealed them."""
     free_cpus: Mapping[int, int] = field(default_factory=dict)
+    """The free CPUs by NUMA node, if numaplace will assign exclusive CPUs beside the devices through NRI."""
     fitting: Fitting | None = None
+    """The result of ``fitting_masks`` for this request, if the caller has already computed it."""

@@ -1,8 +1,10 @@
-"""Which NUMA masks can hold a request, narrow ones first, without walking the subsets of a large machine.
+"""Finds the *candidates* of a request: the smallest sets of NUMA nodes that have enough available devices.
 
-Only nodes with devices matter, and only the first width that fits: a wider mask never wins against a
-narrower one (KEP-6007, "Allocation-Aware Policy Options", step 2). Where even that width has too many
-combinations, a bounded number of masks is grown greedily instead (k/k #135541: 2^34 masks on a real machine).
+A set is a bit mask, and its *width* is its number of NUMA nodes. A large machine has too many sets to try
+them all (2^34 in kubernetes/kubernetes#135541). But only NUMA nodes with devices matter, and only the first
+width that fits, because a wider mask never wins against a narrower one (KEP-6007, "Allocation-Aware Policy
+Options", step 2). If even that width has too many combinations, a bounded number of masks is built greedily
+instead.
 """
 
 from __future__ import annotations
@@ -21,19 +23,19 @@ from numaplace.core.placement.index import DeviceIndex
 MAX_COMBINATIONS = 256
 
 MaskCounts = Mapping[int, int]
-"""How many devices have exactly this NUMA mask; masks are not 0."""
+"""The number of devices by their NUMA mask. Devices without a NUMA node are left out."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fitting:
-    """The ``masks`` that can hold a request, and the ``counts`` of the offered devices."""
+    """The candidate ``masks`` of a request, and the ``counts`` of its available and must-include devices."""
 
     masks: tuple[int, ...]
     counts: MaskCounts
 
     @property
     def available_mask(self) -> int:
-        """The mask of all NUMA nodes with offered devices."""
+        """The NUMA nodes of all these devices."""
         return union_of(self.counts)
 
 
@@ -45,7 +47,7 @@ def fitting_masks(
     index: DeviceIndex,
     topology: NumaTopology,
 ) -> Fitting:
-    """Return the candidates of a request as the kubelet sent it: they do not depend on the node's state."""
+    """Return the candidates of a request. They do not depend on the node's allocation state."""
     included = list(dict.fromkeys(must_include))[: max(size, 0)]
     pool = frozenset(available)
     if must_include:
@@ -56,17 +58,17 @@ def fitting_masks(
 
 
 def count_in(counts: MaskCounts, mask: int) -> int:
-    """Return how many devices have any of their nodes in the mask (the kubelet's rule for a device)."""
+    """Return how many devices have any of their NUMA nodes in the mask, as the kubelet counts them."""
     return sum([count for device_mask, count in counts.items() if device_mask & mask])
 
 
 def candidate_masks(
     counts: MaskCounts, size: int, *, required: Iterable[int] = (), topology: NumaTopology
 ) -> tuple[int, ...]:
-    """Return the masks of the narrowest width that hold ``size`` of the counted devices.
+    """Return the narrowest masks that hold ``size`` of the counted devices, in ascending order.
 
-    ``required`` are the masks of devices that must be included: each must meet the candidate. Empty if the
-    devices with topology are too few. At most a few hundred masks, ascending.
+    ``required`` are the masks of the must-include devices. A candidate shares a NUMA node with each of them.
+    The result has at most a few hundred masks. It is empty if too few devices have a NUMA node.
     """
     nodes = nodes_of(union_of(counts))
     if size <= 0 or sum(counts.values()) < size:
@@ -101,7 +103,7 @@ def candidate_masks(
 def _may_fit(
     counts: MaskCounts, other_nodes: list[int], required_nodes: int, *, extra: int, size: int
 ) -> bool:
-    """Return false if ``extra`` more nodes cannot be enough: skips widths without walking them."""
+    """Return false if even the ``extra`` NUMA nodes with the most devices are too few, to skip that width."""
     most = sorted((count_in(counts, 1 << node) for node in other_nodes), reverse=True)[:extra]
     return count_in(counts, required_nodes) + sum(most) >= size
 
@@ -109,10 +111,11 @@ def _may_fit(
 def _growth_orders(
     counts: MaskCounts, other_nodes: list[int], required_nodes: int, *, topology: NumaTopology
 ) -> list[list[int]]:
-    """Return two orders from each node, in which to add the others to ``required_nodes`` one by one.
+    """Return orders in which to add ``other_nodes`` to ``required_nodes``, two for each possible first node.
 
-    By device count alone, and by distance to what is in the mask already. Masks of all widths are their
-    beginnings, so a machine of n nodes costs n times n squared steps in all.
+    One order continues with the NUMA nodes that have the most devices. The other continues with the NUMA node
+    that is nearest to those already taken. The masks of all widths are prefixes of these orders, so they are
+    computed only once, in n^3 steps for n NUMA nodes.
     """
     device_counts = {node: count_in(counts, 1 << node) for node in other_nodes}
     by_count = sorted(other_nodes, key=lambda node: (-device_counts[node], node))

@@ -1,6 +1,11 @@
-"""Decide one GetPreferredAllocation from values alone.
+"""Decides one GetPreferredAllocation call, without I/O.
 
-Calls to vendors' plugins are yielded, so the daemon awaits them and the simulator makes them directly.
+The kubelet calls for a container's resources in random order, but some devices must be chosen before others:
+NICs follow GPUs, and all devices follow those that a vendor plugin chooses. Those are the *leading* devices.
+If their call is still to come, ``decide`` predicts it, and chooses them first.
+
+``decide`` is a generator, which yields each call to a vendor plugin and receives the response. So the daemon
+can await these calls, and the simulator can make them directly.
 """
 
 from __future__ import annotations
@@ -35,12 +40,18 @@ from numaplace.core.placement.vendor import Response, Steps, numaplace_first, ve
 
 @dataclass(frozen=True, slots=True)
 class AdvancePlacement:
-    """A placement made before the kubelet has called for it."""
+    """The vendor plugin's choice for a predicted request, kept until the kubelet makes that call.
+
+    The container's other devices have followed it, and a second call to the plugin could return other
+    devices.
+    """
 
     request: DeviceRequest
     placement: Placement
 
     def is_for(self, request: DeviceRequest) -> bool:
+        """Return whether the request is the predicted one, for the same container of a known pod."""
+
         def key(one: DeviceRequest) -> object:
             pod, container = one.requester.pod, one.requester.container
             return pod and pod.uid, container, one.resource, one.available, one.must_include, one.size
@@ -48,7 +59,11 @@ class AdvancePlacement:
         return request.requester.pod is not None and key(request) == key(self.request)
 
     def is_still_valid_for(self, predicted: DeviceRequest) -> bool:
-        """Return whether to keep it. A resource of one NUMA node does not reveal the kubelet's affinity."""
+        """Return whether the placement also suits the prediction from another call of the container.
+
+        That prediction may lack the Topology Manager's affinity, because a resource whose devices are all on
+        one NUMA node does not reveal it. The earlier prediction is then the better one.
+        """
         if self.request.affinity and not predicted.affinity:
             predicted = replace(
                 predicted, available=self.request.available, must_include=self.request.must_include
@@ -67,13 +82,13 @@ class Decided:
 def decide(
     request: DeviceRequest, node: NodeFacts, advance: AdvancePlacement | None = None
 ) -> Generator[PreferredCall, Response, Decided]:
-    """Choose ``request.size`` of the offered devices. Any request gets a placement.
+    """Choose ``request.size`` of the available and must-include devices. Every request gets a placement.
 
-    The kubelet asks for a container's resources in random order. If the devices that this resource has to
-    follow are still to come, they are chosen first: by the vendor's plugin, if it chooses them.
+    ``advance`` comes from the previous decision.
     """
     if advance is not None and advance.is_for(request):
         return Decided(advance.placement)
+    # Count the devices of the pod's other containers that will be used together with these.
     request = with_reused(with_reusing_containers(with_team(request, node), node), node)
     leading = upcoming_request(request, node, vendors_leader(request, node))
     if leading and _is_size_of_one_container(leading):
@@ -84,19 +99,21 @@ def decide(
 
 
 def _is_size_of_one_container(request: DeviceRequest) -> bool:
-    """Return false for the sum of several containers' requests.
+    """Return false if a predicted size is the sum of several containers' requests.
 
-    The kubelet would never send that size, which may crash a vendor's plugin that could serve the pod.
+    The kubelet would never send that size, and it may crash a vendor plugin that could serve the pod.
     """
     pod = request.requester.pod
     return pod is None or any(one.limits.get(request.resource) == request.size for one in pod.in_order)
 
 
 def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
+    """Place the request, and then let the resource's vendor plugin choose, if it has a preference."""
     resource = node.resources[request.resource]
     index, allocated = resource.index, request.requester.allocated
     if leading := upcoming_request(request, node, own_leader(request, node)):
-        # At their own call, they are matched with these devices, and so end up as well placed.
+        # This plan is not kept. In their own call, the leading devices are matched with the devices that are
+        # chosen now, which gives an equally good result.
         planned = _place(leading, node, _resource_to_plan(leading, node, resource), allocated=allocated).ids
         allocated = {**allocated, leading.resource: allocated.get(leading.resource, NO_IDS).union(planned)}
     placement = _place(request, node, resource, allocated=allocated)
@@ -104,7 +121,7 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
         return placement
     available = request.available
     if request.strict_mask:
-        # As the Topology Manager does under the same policy.
+        # Offer the plugin only aligned devices, as the kubelet does under the same policy.
         aligned = on_nodes(available, request.strict_mask, index.mask)
         available = aligned.union(placement.ids).difference(request.must_include)
     call = PreferredCall(request.resource, tuple(available), request.must_include, request.size)
@@ -115,7 +132,11 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
 
 
 def _resource_to_plan(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> Resource:
-    """Return an upcoming resource. If it is another plugin's, or a guess, the follower's strategy counts."""
+    """Return the devices and settings with which to plan a predicted request for leading devices.
+
+    The follower's settings apply if numaplace does not serve the leading resource, or if the request is only
+    a guess.
+    """
     served = node.resources.get(leading.resource)
     if served is None:
         masks = node.masks(leading.resource)
@@ -124,7 +145,10 @@ def _resource_to_plan(leading: DeviceRequest, node: NodeFacts, follower: Resourc
 
 
 def _with_nics_first(request: DeviceRequest, switch_ports: Ids) -> DeviceRequest:
-    """Leave only as many ports that manage NVSwitches in the offer as the request cannot do without."""
+    """Remove the ports that manage NVSwitches from the available devices, unless the real NICs are too few.
+
+    Such ports look like NICs, but reach no network.
+    """
     nics = request.available - switch_ports
     missing = max(request.size - len(request.must_include) - len(nics), 0)
     return replace(
@@ -135,6 +159,7 @@ def _with_nics_first(request: DeviceRequest, switch_ports: Ids) -> DeviceRequest
 def _place(
     request: DeviceRequest, node: NodeFacts, served: Resource, *, allocated: IdsByResource
 ) -> Placement:
+    """Return numaplace's own choice, for a container that has the ``allocated`` devices."""
     requester, settings, index = request.requester, served.settings, served.index
     options = settings.options_for(requester.pod)
     located = node.located.get(request.resource, NOT_LOCATED)
@@ -149,7 +174,7 @@ def _place(
         may_spare=requester.requested is not None and options.strategy is not Strategy.NONE,
     )
     if located.kind is DeviceKind.NIC and located.port_of and not index.grouped:
-        # A vendor's plugin does not say which VFs share a PF.
+        # A vendor plugin's device list does not say which VFs share a PF, but their PCI paths do.
         index = replace(index, group=located.port_of, grouped=True)
     if located.switch_ports:
         request = _with_nics_first(request, located.switch_ports)
@@ -166,8 +191,9 @@ def _place(
     )
     later_size = requester.pending.get(request.resource, 0)
     if later_size > request.size and located.kind is DeviceKind.GPU and located.sharing.whole:
-        # A larger container must reuse these GPUs (``reuse``), so they are a part of its best set. On their
-        # own, they would fill a gap, such as a GPU whose linked neighbor is in use.
+        # A later container will reuse this init container's GPUs, and add more (``reuse``). So they are taken
+        # from the best set for that container. If they were placed alone, they would fill a gap, such as a
+        # GPU whose linked neighbor is in use.
         later_gpus = place(replace(request, size=later_size, fitting=None), context).ids
         request = replace(
             request, available=frozenset(later_gpus).difference(request.must_include), fitting=None

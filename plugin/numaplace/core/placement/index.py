@@ -1,4 +1,4 @@
-"""A resource's devices as placement needs them, computed once per inventory, not once per call."""
+"""Lookup tables of a resource's devices. They are computed when the devices change, not for each call."""
 
 from __future__ import annotations
 
@@ -12,19 +12,21 @@ from numaplace.core.model.names import DeviceId
 
 @dataclass(frozen=True)
 class DeviceIndex:
-    """Per device id its natural-order rank, NUMA mask (0 = no topology) and group; the ids on each node.
-
-    ``grouped``: some device belongs to a group, as VFs do and whole GPUs do not.
-    """
+    """The order, NUMA nodes and groups of one resource's devices."""
 
     rank: Mapping[DeviceId, int]
+    """Each id's position in natural order, in which ``gpu2`` comes before ``gpu10``."""
     mask: Mapping[DeviceId, int]
+    """Each device's NUMA nodes as a bit mask; 0 if it has none."""
     group: Mapping[DeviceId, str]
+    """Each device's group, such as the PF of a VF. A device without a group has its own id here."""
     on_node: Mapping[int, frozenset[DeviceId]]
+    """The devices of each NUMA node."""
     grouped: bool
+    """Whether any device belongs to a group. VFs do, and whole GPUs do not."""
 
     def same_but_health(self, devices: Collection[Device]) -> bool:
-        """Return whether the devices are those of this index: health, which changes often, is not in it."""
+        """Return whether the index is still valid for these devices. Their health does not affect it."""
         mask, group = self.mask, self.group
         return len(devices) == len(mask) and all(
             mask.get(one.id) == one.mask and group.get(one.id) == (one.group or one.id) for one in devices
@@ -35,7 +37,7 @@ class DeviceIndex:
         return union_of(self.mask.get(device, 0) for device in ids)
 
     def ordered(self, ids: Iterable[DeviceId]) -> list[DeviceId]:
-        """Return the distinct ids in natural order; ids that are not in the inventory come last."""
+        """Return the distinct ids in natural order. Ids that are not in the index come last."""
         distinct = set(ids)
         known = sorted(filter(self.rank.__contains__, distinct), key=self.rank.__getitem__)
         if len(known) < len(distinct):
@@ -44,7 +46,7 @@ class DeviceIndex:
 
 
 def index_devices(devices: Iterable[Device]) -> DeviceIndex:
-    """Index an inventory. A device without a group forms its own."""
+    """Index all devices of a resource."""
     ordered = sorted(devices, key=lambda device: natural_key(device.id))
     return DeviceIndex(
         rank={device.id: rank for rank, device in enumerate(ordered)},

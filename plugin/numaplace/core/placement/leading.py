@@ -1,4 +1,8 @@
-"""Chooses a container's leading devices: those with the best matching NICs, then with free CPUs nearby."""
+"""Finds a container's best leading devices on each candidate set of NUMA nodes.
+
+The *leading* devices, usually GPUs, are those that the container's NICs and CPUs follow. The best ones have
+the best match with NICs (``matching``). Among those, the best have free CPUs nearby.
+"""
 
 from __future__ import annotations
 
@@ -17,17 +21,17 @@ from numaplace.util.deadline import Interrupt
 
 
 class LocalCpus(NamedTuple):
-    """The exclusive CPUs that numaplace will take beside a container's devices, and the free ones by node."""
+    """The number of exclusive CPUs that will be taken beside the devices, and the free CPUs by NUMA node."""
 
     requested: int
     free: Mapping[int, int]
 
 
 class LeaderSearch:
-    """The best ``size`` devices of each candidate mask.
+    """Searches the best ``size`` devices for one request, and caches the result for each NUMA mask.
 
-    ``pools`` are the offered devices. ``must_include`` count in ``size``.
-    If there are ``sets``, the devices must be one of them.
+    ``pools`` has the available devices by port. The ``must_include`` devices count towards ``size``. If there
+    are ``sets`` of best-linked GPUs (``best_linked``), the result must be one of them.
     """
 
     def __init__(
@@ -46,7 +50,8 @@ class LeaderSearch:
         self._located, self._pools, self._cpus, self._topology = located, pools, cpus, topology
         self._allocated = [*port_uses_of(located, must_include), *role.other_leaders]
         size += sum(use.allocated for use in role.other_leaders)
-        # A device counts as fed with half of its share: its threads can then run beside it.
+        # Each device has an equal share of the container's CPUs. Half of that share on the device's NUMA node
+        # counts as local CPUs, because the threads that drive the device can then run beside it.
         half_share = max(1, cpus.requested // (2 * size)) if cpus else 1
         cpu_capacity = {node: free // half_share for node, free in cpus.free.items()} if cpus else {}
         self._matcher = Matcher(
@@ -56,11 +61,15 @@ class LeaderSearch:
         self._best: dict[int, Match] = {}
 
     def worth(self, mask: int) -> int:
-        """Return the worth of the best match with devices of the mask; 0 stands for all devices."""
+        """Return how well the mask's best devices match the NICs; more is better. Mask 0 means any device."""
         return self._match(mask).worth
 
     def local_cpus(self, mask: int) -> tuple[int, int]:
-        """Return how many devices have CPUs on their NUMA node, and how near all wanted CPUs can be."""
+        """Return how many of the mask's best devices get local CPUs, and how near the other CPUs can be.
+
+        The second number counts the requested CPUs that are free within the mask, and again within each
+        larger group of NUMA nodes around it, such as its socket. More is better for both.
+        """
         if self._cpus is None:
             return 0, 0
         requested, free = self._cpus
@@ -73,7 +82,7 @@ class LeaderSearch:
         return self._match(mask).with_local_cpus, near
 
     def best_of(self, ranked: Sequence[DeviceId]) -> list[DeviceId]:
-        """Return the best of these offered devices, in their order. Earlier ones win among equals."""
+        """Return the best-matching devices among ``ranked``, in their order. Earlier devices win a tie."""
         port_of = {device: port for port, ids in self._pools.items() for device in ids}
         free = [PortUse(port, 0, len(list(run))) for port, run in groupby(ranked, port_of.__getitem__)]
         counts = self._matcher.best([*self._allocated, *free]).taken
@@ -85,7 +94,7 @@ class LeaderSearch:
         return chosen
 
     def best_sets(self, mask: int) -> list[Ids]:
-        """Return the mask's sets with the best match."""
+        """Return those of the mask's ``sets`` that have the best match."""
         best = _match_rank(self._match(mask))
         return [gpus for gpus in self._sets[mask] if _match_rank(self._match_of(gpus)) == best]
 

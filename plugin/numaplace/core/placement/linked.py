@@ -1,11 +1,12 @@
 """Packs GPUs so that linked ones stay free together, for a later pod that needs several.
 
-A GPU lies in nested *areas*: its group, card, PCIe switch, root port and host bridge. A container gets the
-narrowest area that holds its request, and of those the one with the fewest free devices. For example, two
-switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A request for one GPU gets ``d``, and a
-request for two gets ``a b``. The slices of a card are packed in the same way.
+A GPU lies in nested *areas*: its group of partitions, card, PCIe switch, root port and host bridge. A
+container gets the narrowest area that holds its request, and of those the one with the fewest free devices.
+For example, two switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A request for one GPU gets
+``d``, and a request for two gets ``a b``. The slices of a card are packed in the same way.
 
-NVLink bridges and XGMI hives are no part of the PCI tree. Where they are known, they are the narrowest areas.
+NVLink bridges and AMD's XGMI hives link GPUs outside the PCI tree. Where they are known, they are the
+narrowest areas.
 """
 
 from __future__ import annotations
@@ -19,31 +20,39 @@ from numaplace.core.model.names import DeviceId, Ids
 from numaplace.core.model.pci import Level
 
 _Area = tuple[int, str | Port | Ids]
-"""A depth, from 0 for the narrowest, and a name. A port is an area by itself where the name is not known."""
+"""An area's depth, from 0 for the narrowest, and its name.
+
+An unknown area is named after the device's port.
+"""
 _Position = tuple[_Area, ...]
 """All areas of a device. The devices of one position are interchangeable."""
 
 
 class _Rank(NamedTuple):
-    """The lowest rank is taken first. Depths count from the narrowest area."""
+    """The sort key of a device; the lowest is taken first. Depths count from the narrowest area."""
 
     depth_shared_with_container: int
+    """The narrowest of the device's areas in which the container already has a device."""
     depth_that_holds_the_request: int
+    """The narrowest of its areas with enough free devices for the remaining request."""
     best_fit: list[tuple[bool, int]]
-    """From that depth outwards: whether an idle area would be broken, and its free devices."""
+    """For that area and each wider one: whether an idle area would be broken up, and its free devices."""
     largest_part: list[int]
-    """From that depth inwards: the free devices, negated."""
+    """For each narrower area, the widest first: its free devices, negated so that the most come first."""
 
 
 def has_links(located: Located) -> bool:
-    """Return whether any two devices share a link or a host bridge, without which all of them rank alike."""
+    """Return whether any two devices share a link or a host bridge.
+
+    Otherwise all devices have the same rank.
+    """
     return bool(located.links.tiers) or len({port.site[Level.PHB] for port in located.ports} - {""}) < len(
         located.sites
     )
 
 
 class LinkedGpus:
-    """Follows the ``free`` devices of a resource while one container, which ``holds`` some, takes more."""
+    """Counts the ``free`` devices in each area while a container adds devices to its ``allocated`` ones."""
 
     def __init__(self, located: Located, free: Ids, *, allocated: Ids, grouped: bool) -> None:
         self._positions = list(_positions(located, free | allocated, grouped=grouped))
@@ -58,7 +67,7 @@ class LinkedGpus:
                 self._allocated_areas.update(areas)
 
     def ranks(self, pool: Iterable[DeviceId], need: int) -> dict[DeviceId, _Rank]:
-        """Rank each device as the first of ``need`` more."""
+        """Return the rank of each device of the pool, for a container that needs ``need`` more devices."""
         candidates = frozenset(pool)
         ranks: dict[DeviceId, _Rank] = {}
         for areas, ids in self._positions:
@@ -90,7 +99,7 @@ class LinkedGpus:
 
 
 def _positions(located: Located, available: Ids, *, grouped: bool) -> Iterator[tuple[_Position, Ids]]:
-    """Yield each position with its devices, including offered ones that are not located yet."""
+    """Yield each position with its devices, including available devices whose PCI path is not known yet."""
     tiers = located.links.tiers if located.direct_links else ()
     bridge_of = [{gpu: group for group in tier for gpu in group} for tier in tiers]
     ports = {**located.ports}

@@ -1,18 +1,19 @@
-"""Matches following devices (NICs) with leading devices (GPUs) on the tree of a machine.
+"""Matches *followers* (NICs) with *leaders* (GPUs) on the tree of a machine's NUMA nodes and PCI bridges.
 
 A NIC that is best for one GPU may be the only near one of another, so a container's devices are chosen
 together. Trying all sets would take too long for an admission. The terms:
 
-- An *area* is a node of the tree. Areas are nested: NUMA nodes within each distance, NUMA node, host bridge,
-  root port, switch, card. An area has as many *pairs* as it has devices of the scarcer kind.
-- A *network* is a set of ports from which the container gets some devices.
+- An *area* is a node of the tree. From the widest to the narrowest, the areas are: groups of near NUMA nodes,
+  NUMA node, host bridge, root port, switch, card. An area with 2 chosen GPUs and 3 chosen NICs has 2 *pairs*.
+- A *port* is a group of devices with one link: the VFs of a PF, or the shares of a GPU.
+- A *network* is a set of NIC ports from which the container gets some devices, usually one resource.
 - The *worth* of a choice is one integer with a digit for each criterion in ``_CRITERIA``, the most important
   first. So worths can be added, and they compare in the order of preference.
 - A *gain* is the worth that one more device of a network adds.
 - A *way* is one choice of leaders in an area, with the gains that it allows.
 
-For example, a container wants two VFs for two GPUs that share a switch with the port A. The port B is below
-another host bridge of their NUMA node. The gains have these leading digits:
+For example, a container requests two VFs for two GPUs that share a switch with the port A. The port B is
+below another host bridge of their NUMA node. The gains begin with these digits:
 
                     GPUDIRECT_REACH  NEAR_PORTS  NIC_DISTANCE  ALL_PORTS
     first VF of A   2                1           3             1
@@ -23,9 +24,12 @@ The first VF of A reaches both GPUs. The second adds no port, but it forms a pai
 bridge and the NUMA node. A VF of B could only form one in the NUMA node, so both VFs come from A.
 
 For given leaders, each further device of an area gains at most as much as the one before. So an area's gains
-are its children's, sorted, and the largest gains are the best devices (K. Murota, "Discrete Convex Analysis",
-2003, laminar concave functions). To choose leaders, each area keeps, for each number of leaders, the ways
-that no other way beats whatever is taken elsewhere. Both are exact, and tested against brute force.
+come from merging the sorted gains of its children, and the largest gains are the best devices (K. Murota,
+"Discrete Convex Analysis", 2003, laminar concave functions).
+
+The leaders are chosen from the leaves of the tree upwards. For each number of leaders, an area keeps several
+ways, because the best one depends on how many followers other areas supply. It drops a way only if another is
+at least as good in every case. Both methods are exact, and are tested against brute force.
 """
 
 from __future__ import annotations
@@ -75,17 +79,23 @@ _GPUS_WITHOUT_A_NIC = _unit(Criterion.GPUS_WITHOUT_A_NIC)
 _IDLE_PORTS = _unit(Criterion.IDLE_PORTS)
 _EVEN_PORTS = _unit(Criterion.EVEN_PORTS)
 _EARLIER_PORT = 1
-"""Stands for all later criteria, by which the caller has sorted the spots. It identifies a gain's spot."""
+"""The lowest digit prefers earlier ports, because the caller has sorted them by all remaining criteria.
+
+The digit also identifies the port to which a gain belongs.
+"""
 
 _MOST_USED = 1023
-"""Fuller ports count as equally used, so that the sum over a request's devices fits one digit."""
+"""A port's used devices are counted up to this number, so that the sum over a request fits one digit."""
 
 _RIVALS = 4
-"""A way is compared with the most promising ways only. Keeping a beaten way costs time, not exactness."""
+"""A way is compared with only this many of the best ways.
+
+Keeping a worse way costs time, but not exactness.
+"""
 
 
 class PortUse(NamedTuple):
-    """Counts a port's devices: ``allocated`` by the container, ``free`` for it, and ``used`` by others."""
+    """The numbers of a port's devices that the container has, that it may get, and that it cannot get."""
 
     port: Port
     allocated: int
@@ -95,28 +105,31 @@ class PortUse(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Network:
-    """The ports of one kind of traffic. The container is to get ``needed`` of their free devices."""
+    """The ports for one kind of traffic, and the number of their devices that the container still needs."""
 
     port_uses: Sequence[PortUse]
     needed: int = 0
 
 
 class Match(NamedTuple):
-    """The leaders' ports, and their merits in order.
-
-    ``worth`` has the digits from ``GPUDIRECT_REACH`` to ``SAME_SWITCH``, and ``with_local_cpus`` is that of
-    ``LOCAL_CPUS``. The later criteria do not choose between NUMA nodes.
-    """
+    """The best choice of leaders, and how good it is."""
 
     worth: int
+    """The digits from ``GPUDIRECT_REACH`` to ``SAME_SWITCH``."""
     with_local_cpus: int
+    """The digit of ``LOCAL_CPUS``.
+
+    The later digits are left out, since they do not choose between NUMA nodes.
+    """
     taken: Counter[Port]
+    """The number of leaders to take from each port."""
 
 
 class _Member(NamedTuple):
-    """A spot in the tree. ``route`` names its areas, the widest first; an empty name is not shared.
+    """A port of leaders or followers in the tree. ``network`` and ``gains`` are only set for followers.
 
-    Each route ends with an empty name.
+    ``route`` names the port's areas, the widest first. An empty name means that the port shares that area
+    with no other port. Each route ends with an empty name.
     """
 
     route: tuple[str, ...]
@@ -128,7 +141,7 @@ class _Member(NamedTuple):
 
 
 class _Way(NamedTuple):
-    """Leaders ``taken`` in an area, their ``worth`` so far, and each network's gains there, largest first."""
+    """The leaders ``taken`` in an area, their ``worth`` so far, and each network's gains, largest first."""
 
     worth: int
     gains: tuple[tuple[int, ...], ...]
@@ -136,16 +149,17 @@ class _Way(NamedTuple):
 
 
 _Ways = dict[int, list[_Way]]
-"""By the number of leaders taken; among equals, the way with the earlier leaders first."""
+"""The ways by their number of leaders. Of equally good ways, the one with the earlier leaders comes first."""
 
 
 def best_followers(
     topology: NumaTopology, leaders: Sequence[PortUse], network: Network, *, without_nic: Collection[str]
 ) -> list[Port]:
-    """Return the port of each wanted device, the best first.
+    """Return the port of each needed device, the best first. A port may appear several times.
 
-    Among equally near ports, one below a root port that is ``lacking`` a NIC wins, then the least used, then
-    that of which the container has the fewest devices, then the earlier one.
+    Among equally near ports, one below a root port of ``without_nic`` wins. Further ties go to the port that
+    other containers use least, then to the port of which this container has the fewest devices, and then to
+    the earlier port.
     """
     size = sum(leader.allocated for leader in leaders)
     (gains,) = Matcher(topology, [network], size=size, without_nic=without_nic).best_way(leaders).gains
@@ -164,8 +178,9 @@ def _fewer_is_better(count: int) -> int:
 class Matcher:
     """Finds the best leaders for a container that has ``size`` of them in the end.
 
-    ``feeds`` has the number of leaders for which each NUMA node has CPUs. One instance serves all candidate
-    masks of a request, and computes their common areas once. ``without_nic`` is for ``best_followers``.
+    ``cpu_capacity`` is the number of leaders for which each NUMA node has enough free CPUs. Only
+    ``best_followers`` passes ``without_nic``, which turns on the digits that break ties between followers.
+    One instance serves all candidate NUMA masks of a request, so that their common areas are computed once.
     """
 
     def __init__(
@@ -186,6 +201,7 @@ class Matcher:
         self._without_nic, self._interrupt = without_nic, interrupt
         self._networks = networks
         self._needed = [network.needed for network in networks]
+        # Each network's devices per leader, rounded up.
         self._per_leader = [
             -(-(network.needed + sum(use.allocated for use in network.port_uses)) // max(size, 1))
             for network in networks
@@ -196,14 +212,15 @@ class Matcher:
         self._followers: list[_Member] | None = None
 
     def best(self, leaders: Sequence[PortUse]) -> Match:
-        """Return the best way to fill up the leaders that are held. Earlier spots win among equals."""
+        """Return the best available leaders to add to the allocated ones. Earlier ports win a tie."""
         way = self.best_way(leaders)
         total = _total(way)
         return Match(total // _SAME_SWITCH, _digit(total, _LOCAL_CPUS), Counter(way.taken))
 
     def best_way(self, leaders: Sequence[PortUse]) -> _Way:
         if self._followers is None:
-            # A plugin may publish a device without a NUMA node that its neighbor has.
+            # A plugin may publish a device without a NUMA node. It then gets the NUMA node of another device
+            # below its root port.
             port_uses = (*leaders, *(use for network in self._networks for use in network.port_uses))
             self._root_port_masks = {
                 use.port.site[GPUDIRECT]: use.port.mask for use in port_uses if use.port.mask
@@ -230,6 +247,7 @@ class Matcher:
         return (*self._numa_routes[mask], *port.site[Level.PHB :: -1], "")
 
     def _follower_members(self) -> Iterable[_Member]:
+        """Yield each port of the networks, with the gains that do not depend on the leaders."""
         for number, network in enumerate(self._networks):
             for position, (port, allocated, available, used_by_others) in enumerate(network.port_uses):
                 gains = [_IDLE_PORTS * max(0, _MOST_USED - used_by_others)] * min(available, network.needed)
@@ -251,7 +269,7 @@ class Matcher:
         if key in self._ways_cache:
             return self._ways_cache[key]
         self._interrupt()
-        # Areas with the same members are handled together.
+        # Nested areas that contain the same ports are handled in one step, down to the depth ``split``.
         routes = [one.route for one in (*leaders, *followers)]
         first, last, split = min(routes), max(routes), depth
         while first[split] and first[split] == last[split]:
@@ -269,9 +287,10 @@ class Matcher:
     def _combine_children(
         self, depth: int, leaders: tuple[_Member, ...], followers: Sequence[_Member], *, least: int, most: int
     ) -> _Ways:
-        """Combine the children of an area, which differ at ``depth``."""
+        """Return the ways of an area from the ways of its children, which are the areas at ``depth``."""
         children: dict[str, tuple[list[_Member], list[_Member]]] = {}
-        # Below a NUMA node, leaders without a follower in their area are all alike.
+        # Within a NUMA node, all leaders without a follower in their child area are equally good. They are
+        # collected under the empty name.
         names = {one.route[depth] for one in (followers if depth > self._numa_depth else leaders)}
         for leader in leaders:
             name = leader.route[depth]
@@ -310,6 +329,7 @@ class Matcher:
         )
 
     def _join_ways(self, earlier: _Ways, later: _Ways, *, least: int, most: int) -> _Ways:
+        """Combine the ways of two disjoint areas, for totals of ``least`` to ``most`` leaders."""
         joined: _Ways = {}
         for before in sorted(earlier, reverse=True):
             self._interrupt()
@@ -334,7 +354,7 @@ class Matcher:
         leaders: int,
         followers: Sequence[_Member],
     ) -> list[_Way]:
-        """Add the worth of the pairs in an area with this number of leaders."""
+        """Add the worth of the pairs that this number of leaders can form in the areas at ``levels``."""
         if not leaders:
             return ways
         pair = sum(self._pair_worths[levels.start : levels.stop])
@@ -345,7 +365,8 @@ class Matcher:
         for number, per_leader in enumerate(self._per_leader):
             ports = [one for one in followers if one.network == number]
             allocated = sum(one.allocated for one in ports)
-            # Each is (worth, how many devices can earn it, how many held ones do).
+            # Each award is its worth, the number of followers that can earn it, and the number of allocated
+            # followers that already do.
             awards = [(pair, per_leader * leaders, allocated)]
             if self._root_port_depth in levels:
                 in_use = sum(bool(one.allocated) for one in ports)
@@ -387,6 +408,7 @@ def _unbeaten(ways: list[_Way]) -> list[_Way]:
 
 
 def _beats(one: _Way, other: _Way) -> bool:
+    """Return whether ``one`` is at least as good as ``other``, for any number of followers from the area."""
     lead = one.worth - other.worth
     for mine, theirs in zip(one.gains, other.gains, strict=True):
         lead += min(accumulate(map(sub, mine, theirs), initial=0))

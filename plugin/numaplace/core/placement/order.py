@@ -1,4 +1,7 @@
-"""Order a whole offer by preference, for a vendor's plugin that keeps the first of equally good sets."""
+"""Sorts the available devices by numaplace's preference, before they are sent to a vendor plugin.
+
+Many plugins take the first of several equally good sets, so the order lets numaplace break their ties.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +23,11 @@ def preference_order(
     index: DeviceIndex,
     sharing: Sharing,
 ) -> list[DeviceId]:
-    """Return must-include and all offered ids, the preferred first.
+    """Return the must-include ids, and then all available ids, the preferred ones first.
 
-    The placement's own devices lead, then their equals, then the other devices by the rank of their NUMA
-    node. Shares of a card are spread instead, and this order only decides between equally busy cards.
+    The placement's devices come first, then the devices that are equally good, and then the others, sorted by
+    how good their NUMA node is. Shares of cards are sorted by ``_spread`` instead, and this order only
+    decides between equally busy cards.
     """
     rank = {node: position for position, node in enumerate(_nodes_by_preference(placement))}
     by_mask = {
@@ -41,6 +45,7 @@ def preference_order(
 
 
 def _nodes_by_preference(placement: Placement) -> Collection[int]:
+    """Return the NUMA nodes of the placement's candidates: the chosen ones first, then by the strategy."""
     choice = placement.choice
     sign = -1 if placement.strategy is Strategy.MOST_ALLOCATED else 1
     candidates = sorted(
@@ -60,8 +65,8 @@ def _spread(
 ) -> list[DeviceId]:
     """Return one share of each card, the least busy cards first, then a second share of each, and so on.
 
-    A plugin that takes shares from the front relies on the kubelet's random order to spread pods over the
-    cards. A fixed order would stack them on one card.
+    A *share* is a part of a card, such as a time slice. A plugin that takes the first available shares relies
+    on the kubelet's random order to spread pods over the cards. A fixed order would stack them on one card.
     """
     cards = [sharing.card.get(device, device) for device in ordered]
     free = Counter(cards)

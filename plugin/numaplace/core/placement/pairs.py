@@ -1,4 +1,7 @@
-"""A container's devices as pairs, each device with the nearest partner that leaves the others theirs."""
+"""Pairs up the devices that a container already has, such as each GPU with a near NIC, for logs and Events.
+
+The *level* of a pair is its distance in the PCI tree, as ``nvidia-smi topo -m`` prints it.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from numaplace.core.model.podresources import ContainerUse, ids_by_resource
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """Two devices of one container. Where resources form pairs by kind, the GPU is the first."""
+    """Two devices of one container. Unless the pairs of resources are configured, the GPU comes first."""
 
     ids: tuple[DeviceId, DeviceId]
     level: Level
@@ -26,10 +29,11 @@ def worst_level(pairs: Iterable[Pair]) -> Level:
 
 
 def pair_up(some: Iterable[Placed], others: Iterable[Placed]) -> tuple[Pair, ...]:
-    """Return as many pairs as possible, the nearest first: no other pairing has a smaller sum of levels.
+    """Return as many pairs as possible, the nearest first. No other pairing has a smaller sum of levels.
 
-    At each level whoever is left in an area is paired there; areas are inside each other, so that takes
-    nothing from a wider one.
+    The levels are tried from the nearest to the farthest. At each level, the unpaired devices that share an
+    area, such as a switch, are paired. Each area lies within one area of the next level, so a near pair never
+    prevents a better result at a farther level.
     """
     first, second = _ordered(some), _ordered(others)
     pairs: list[Pair] = []
@@ -56,7 +60,7 @@ def pair_up(some: Iterable[Placed], others: Iterable[Placed]) -> tuple[Pair, ...
 def pairs_of(
     allocated: Mapping[ResourceName, Iterable[DeviceId]], *, located: LocatedResources, closeness: Closeness
 ) -> tuple[Pair, ...]:
-    """Return the pairs among what a container holds; devices whose place is not known are in none."""
+    """Return the pairs among a container's devices. Devices without a known PCI path form no pairs."""
     kinds = {name: located[name].kind for name in allocated if name in located}
     found: list[Pair] = []
     done: set[ResourceName] = set()
@@ -78,6 +82,7 @@ def container_pairs(
 
 
 def _in_order(kinds: Mapping[ResourceName, DeviceKind], closeness: Closeness) -> Sequence[ResourceName]:
+    """Return the resources with GPUs first, or in the order of the configured pairs."""
     if closeness.stated is None:
         return sorted(kinds, key=lambda name: (kinds[name] is not DeviceKind.GPU, name))
     stated = dict.fromkeys(name for pair in closeness.stated for name in pair.resources)
@@ -100,5 +105,5 @@ def _ordered(devices: Iterable[Placed]) -> list[Placed]:
 
 
 def _area(device: Placed, level: Level) -> str:
-    """Return what a device shares at a level; at the last one, the machine."""
+    """Return the name of the device's area at a level, such as its switch; empty if it is not known."""
     return "machine" if level is Level.SYS else device[1][level]

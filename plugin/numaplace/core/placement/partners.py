@@ -1,4 +1,9 @@
-"""The role of a request's devices in their container: they lead, follow, or have no partner."""
+"""Determines the role of a request's devices among the other devices of their container.
+
+*Partners* are resources whose devices should be near each other, usually GPUs and NICs. The GPUs are the
+*leaders*, and the NICs are their *followers*. For a container that requests both, the GPUs have the role
+``Leads`` and the NICs ``Follows``. If it requests only one of the two, the role is ``Spares``.
+"""
 
 from __future__ import annotations
 
@@ -16,41 +21,41 @@ from numaplace.core.placement.sparing import Sites
 from numaplace.core.state.snapshot import Snapshot
 
 PredictOffer = Callable[[ResourceName, int], tuple[Ids, Ids]]
-"""Predicts for a resource and an amount the devices that the kubelet takes in any case, and its offer."""
+"""Predicts the must-include and the available devices of the kubelet's call for a resource and an amount."""
 
 
 @dataclass(frozen=True, slots=True)
 class Leads:
-    """The devices are to allow the best ``networks``, which the resources ``followers`` form.
-
-    ``fellows`` are the container's other leading devices. ``beside`` is the mask of all its devices but the
-    followers. ``required``: the match outranks the strategy.
-    """
+    """The devices are chosen so that the container's followers, allocated or pending, can be near them."""
 
     networks: Sequence[Network] = ()
+    """The ports of the followers."""
     followers: Collection[ResourceName] = ()
+    """The resources of those ports."""
     other_leaders: Sequence[PortUse] = ()
+    """The leaders that the container already has, for example GPUs of another resource."""
     other_devices_mask: int = 0
+    """The NUMA nodes of the container's allocated devices, without the followers."""
     required: bool = False
+    """Whether a better match with the followers outranks the strategy in the choice of NUMA nodes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Follows:
-    """The devices are matched with ``leaders``. The pod's other containers have ``fellows`` of the resource.
-
-    ``lacking`` are the leaders' root ports without any other following device of the container. ``promised``
-    are the root ports with free leaders, whose NICs later containers will need.
-    """
+    """The devices are matched with ``leaders`` that are already allocated or planned."""
 
     leaders: Sequence[PortUse]
     allocated: Ids = NO_IDS
+    """The devices of this resource that the pod's other containers have for the same leaders (``team``)."""
     without_nic: frozenset[str] = frozenset()
+    """The leaders' root ports below which the container has no follower yet."""
     with_free_leaders: frozenset[str] = frozenset()
+    """The root ports with free leaders. Later containers will need their NICs, so those lose a tie."""
 
 
 @dataclass(frozen=True, slots=True)
 class Spares:
-    """The container needs no partners, and leaves pairs with these ``free`` ones to others."""
+    """The container requests no partners, so it avoids the devices beside ``free`` partners (``sparing``)."""
 
     free: Sites
 
@@ -69,7 +74,10 @@ def role_of(
     snapshot: Snapshot | None,
     may_spare: bool,
 ) -> Role:
-    """Return the resource's role, given the other devices that the container has and is still to get."""
+    """Return the resource's role, given the container's ``allocated`` and ``pending`` devices.
+
+    ``None`` means that partners do not matter. The role ``Spares`` is only returned if ``may_spare`` is true.
+    """
     if resource not in located:
         return None
     kinds = kinds_of(located)
@@ -79,6 +87,7 @@ def role_of(
     leading = [name for name in partners if closeness.leads(name, resource, kinds)]
 
     def allocated_partners(resources: Collection[ResourceName]) -> list[ResourceName]:
+        """Return the container's allocated resources that are partners of any of these resources."""
         return [
             name
             for name in allocated
@@ -120,18 +129,19 @@ def role_of(
 def port_uses_of(
     located: Located, allocated: Ids, available_by_port: Mapping[Port, Ids] | None = None
 ) -> list[PortUse]:
-    """Return the ports with devices that are ``available_by_port``, in that order, or ``allocated``."""
+    """Count the devices of each port that has available or allocated ones, in the order of the available."""
     allocated_by_port, available = located.by_port(allocated), available_by_port or {}
     port_uses = []
     for port in {**available, **allocated_by_port}:
         counts = len(allocated_by_port.get(port, ())), len(available.get(port, ()))
-        # Devices without a port's name share no link that numaplace knows of.
+        # The devices of an unnamed port are not known to share a link, so their use does not count.
         used_by_others = max(0, len(located.ports[port]) - sum(counts)) if port.name else 0
         port_uses.append(PortUse(port, *counts, used_by_others))
     return port_uses
 
 
 def free_devices(snapshot: Snapshot | None, resource: ResourceName) -> Ids:
+    """Return the resource's healthy devices that are not in use."""
     state = None if snapshot is None else snapshot.device_states.get(resource)
     return NO_IDS if state is None else frozenset(state.table.healthy).difference(state.in_use)
 
@@ -145,6 +155,7 @@ def _allocated_ports(
 def _network(
     located: Located, allocated: Ids, name: ResourceName, pending: Amounts, predict_offer: PredictOffer
 ) -> Network:
+    """Return the ports of a following resource. Its predicted must-include devices count as allocated."""
     amount = pending.get(name, 0)
     must_include, available = predict_offer(name, amount) if amount else (NO_IDS, NO_IDS)
     return Network(
@@ -154,7 +165,11 @@ def _network(
 
 
 def _with_rails(networks: Sequence[Network], located: Sequence[Located]) -> list[Network]:
-    """Join the resources of one card each into one network: they are its rails, and leave no choice."""
+    """Merge the rails into one network, and keep the other networks.
+
+    A *rail* is a resource that consists of one card. A container that requests rails has already chosen its
+    NICs, so their pending devices count as allocated, spread evenly over each card's ports.
+    """
     found: list[Network] = []
     rails: list[PortUse] = []
     for network, resource in zip(networks, located, strict=True):

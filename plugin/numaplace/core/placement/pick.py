@@ -1,4 +1,13 @@
-"""Takes devices inside a chosen mask: node by node, group by group, and those freed longest ago first."""
+"""Picks the devices after their NUMA nodes have been chosen.
+
+The NUMA nodes are used one after another. Within each, the last criteria of ``preference`` decide. They
+prefer distinct ports for a network bond, and leave a free GPU with a free NIC beside it to later pods. They
+then keep linked GPUs together, use few groups, and finally take the device that has been free for the longest
+time.
+
+A *group* is a PF with its VFs, or a GPU with its partitions. A *pool* is a set of available devices. The
+*partners* of GPUs are NICs, and the other way round.
+"""
 
 from __future__ import annotations
 
@@ -20,15 +29,16 @@ from numaplace.core.placement.sparing import Sites, Sparing
 
 @dataclass(frozen=True, slots=True)
 class Picked:
-    """The devices, the best ones first.
-
-    The last of them were picked among ``equally_good``, which are equally good by NUMA and by their partners;
-    empty: none was left over. ``near`` says what their place on the PCI bus was chosen for, if it mattered.
-    """
+    """The picked devices, the best ones first."""
 
     ids: list[DeviceId]
     equally_good: frozenset[DeviceId] = frozenset()
+    """The devices from which the last ids were picked, all equally good by NUMA nodes and partners.
+
+    A vendor plugin may choose among them. The set is empty if there was no choice.
+    """
     near: Near | None = None
+    """The reason for the devices' positions in the PCI tree, if the positions mattered."""
 
 
 def pick_devices(
@@ -43,12 +53,12 @@ def pick_devices(
     located: Located = NOT_LOCATED,
     free_partners: Sites | None = None,
 ) -> Picked:
-    """Pick ``count`` of the offered ids (or all of them).
+    """Pick ``count`` of the available ids, or all of them if they are fewer.
 
-    ``available`` has distinct ids and is free of ``taken``. ``nodes`` are the chosen mask's NUMA nodes in the
-    order in which to fill them; devices on none of them come last. ``taken`` are devices that the container
-    has already. ``freed_at`` holds seconds; an id that was never freed counts as freed longest ago. Pairs
-    with the free partners at ``free_partners`` are left to other containers.
+    ``nodes`` are the chosen NUMA nodes, in the order in which to use them. Devices on other NUMA nodes come
+    last. ``taken`` are devices that the container already has, and are not among the available ones.
+    ``freed_at`` has the time in seconds at which each device became free; a device without a time counts as
+    free for the longest. Devices beside ``free_partners`` are left to other containers if possible.
     """
     linked = _linked_gpus(located, available, taken=taken, index=index, strategy=strategy)
     ranks = linked.ranks(available, 1) if linked and count == 1 else {}
@@ -69,7 +79,8 @@ def pick_devices(
         else:
             picked = _pick_sparing(located.by_port(pool), need, free_partners=free_partners, groups=groups)
         if ranks and (worse := {one for one in picked.equally_good if ranks[one] > ranks[picked.ids[0]]}):
-            # A vendor's plugin may choose among the equals. With several GPUs, its own links count instead.
+            # A vendor plugin may choose among the equally good GPUs, so remove those that would break a link.
+            # For a request of several GPUs, the plugin considers the links itself.
             return Picked(picked.ids, picked.equally_good - worse, Near.LINKED_GPUS)
         chosen += picked.ids
         near = near or picked.near
@@ -89,7 +100,10 @@ def rank_devices(
     freed_at: Mapping[DeviceId, float],
     located: Located,
 ) -> Iterator[DeviceId]:
-    """Yield the devices of ``nodes`` by NUMA node, links and age; all devices if there are no ``nodes``."""
+    """Yield the devices of ``nodes``, sorted by NUMA node, by links, and by how long they have been free.
+
+    Without ``nodes``, all available devices are yielded.
+    """
     linked = _linked_gpus(located, available, taken=taken, index=index, strategy=strategy)
     for pool in islice(_pools(available, index, nodes), len(nodes) or None):
         by_age = _by_age(pool, index, freed_at)
@@ -104,7 +118,10 @@ def _linked_gpus(
     index: DeviceIndex,
     strategy: Strategy,
 ) -> LinkedGpus | None:
-    """Return the links that the strategy keeps whole, if any. Time slices are not packed onto a card."""
+    """Return a packer of linked GPUs, if the strategy packs and the resource has links.
+
+    Time slices are not packed, because pods on the same card would compete for it.
+    """
     packs_gpus = strategy is Strategy.MOST_ALLOCATED and located.kind is DeviceKind.GPU
     if not packs_gpus or not has_links(located) or located.sharing.unit in (Unit.TIME_SLICE, Unit.BOOKED):
         return None
@@ -112,7 +129,7 @@ def _linked_gpus(
 
 
 def _pools(available: Ids, index: DeviceIndex, nodes: Sequence[int]) -> Iterator[Ids]:
-    """Yield the ids of each of ``nodes``, and then the others. An id belongs to the first of its nodes."""
+    """Yield the ids on each of ``nodes``, and then all others. No id is yielded twice."""
     for node in nodes:
         on_node = available & index.on_node.get(node, NO_IDS)
         yield on_node
@@ -123,7 +140,7 @@ def _pools(available: Ids, index: DeviceIndex, nodes: Sequence[int]) -> Iterator
 def ports_in_order(
     pools: Mapping[Port, Ids], *, nodes: Sequence[int], freed_at: Mapping[DeviceId, float]
 ) -> dict[Port, Ids]:
-    """Sort ports by the order of ``nodes``, then by the device that was freed longest ago."""
+    """Sort the ports by the order of ``nodes``, then by their device that has been free for the longest."""
     position = {
         mask: next((number for number, node in enumerate(nodes) if mask >> node & 1), len(nodes))
         for mask in {port.mask for port in pools}
@@ -143,7 +160,7 @@ def pick_at(
     index: DeviceIndex,
     freed_at: Mapping[DeviceId, float],
 ) -> Picked:
-    """Pick one device for each of ``ports``, which may repeat; those freed longest ago first."""
+    """Pick one device for each of ``ports``, which may repeat: the one that has been free for the longest."""
     waiting: dict[Port, list[DeviceId]] = {}
     chosen, equally_good = [], NO_IDS
     for port in ports:
@@ -157,7 +174,7 @@ def pick_at(
 def _by_age(
     pool: Iterable[DeviceId], index: DeviceIndex, freed_at: Mapping[DeviceId, float]
 ) -> list[DeviceId]:
-    """Return the ids, freed longest ago first."""
+    """Sort the ids by the time at which they became free, and then in natural order."""
     ordered = index.ordered(pool)
     if not freed_at.keys().isdisjoint(ordered):
         ordered.sort(key=lambda device_id: freed_at.get(device_id, -inf))
@@ -169,7 +186,10 @@ _Rank = tuple[bool, bool, int, float, float]
 
 @dataclass(slots=True)
 class _Groups:
-    """The rules without partners. ``used`` are the groups that the container has devices of."""
+    """Picks by links, groups and age, regardless of partners.
+
+    The container has devices of the ``used`` groups.
+    """
 
     index: DeviceIndex
     strategy: Strategy
@@ -178,14 +198,18 @@ class _Groups:
     linked: LinkedGpus | None
 
     def split(self, pool: Iterable[DeviceId]) -> dict[str, list[DeviceId]]:
-        """Return the ids by group, freed longest ago first; of the groups, too, the one with the first id."""
+        """Return the ids by group, sorted by ``_by_age``. The groups are in the order of their first ids."""
         groups: dict[str, list[DeviceId]] = {}
         for device_id in _by_age(pool, self.index, self.freed_at):
             groups.setdefault(self.index.group.get(device_id, device_id), []).append(device_id)
         return groups
 
     def take(self, pool: Iterable[DeviceId], need: int) -> list[DeviceId]:
-        """Take from the groups of ``pool``; of equally good groups the one whose first device is first."""
+        """Take ``need`` devices of the pool from as few groups as possible.
+
+        Groups that the container already uses come first. The largest groups follow, until one group can hold
+        the remainder. The strategy chooses that last group, and the order of ``split`` breaks a tie.
+        """
         if self.linked:
             return self.linked.take(_by_age(pool, self.index, self.freed_at), need)
         if not self.index.grouped:
@@ -210,7 +234,7 @@ class _Groups:
         return chosen
 
     def rank(self, pool: Iterable[DeviceId], need: int) -> _Rank:
-        """Return a key that sorts pools as ``take`` would begin with one of them."""
+        """Return a sort key that is lowest for the pool with the group that ``take`` prefers."""
         return min(
             (
                 name not in self.used,
@@ -234,9 +258,9 @@ def _pick_distinct_ports(
 ) -> Picked:
     """Pick one VF of each port, then a second one of each, and so on.
 
-    Several VFs of one pool usually form a bond, which survives a failed link only on distinct ports. That
-    matters more than the pairs that are left for later containers, so those only decide between the ports of
-    one round, before the number of free VFs does.
+    Several VFs of one resource usually form a bond, which survives a failed link only on distinct ports. That
+    matters more than leaving NICs beside free GPUs to later containers. So the latter only orders the ports
+    within one round, and then the port with more free VFs comes first.
     """
     ports = groups.split(pool)
     taken_by_port = Counter(groups.index.group.get(one, one) for one in taken)
@@ -252,7 +276,7 @@ def _pick_distinct_ports(
 
 
 def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, free_partners: Sites, groups: _Groups) -> Picked:
-    """Pick ``count`` devices that cost the fewest pairs; among equally good ones as without partners."""
+    """Pick ``count`` devices that break the fewest pairs with free partners. ``groups`` breaks the ties."""
     sites: dict[Site, Ids] = {}
     for port, ids in pools.items():
         sites[port.site] = sites.get(port.site, NO_IDS) | ids
@@ -281,7 +305,7 @@ def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, free_partners: Sites
 
 
 def _fit(free: int, strategy: Strategy) -> int:
-    """Rank a group that holds all that is missing: the fullest, the emptiest, or the first one."""
+    """Return the sort key of a group that is large enough: the fullest or the emptiest wins, by strategy."""
     match strategy:
         case Strategy.MOST_ALLOCATED:
             return free

@@ -1,7 +1,13 @@
-"""The response to GetPreferredAllocation: snapshot + request -> device ids + reasons.
+"""Chooses the NUMA nodes for one request, and then the devices on them.
 
-Leading devices, and those without partners, take one of the narrowest masks. Following devices are matched
-with their leaders on any NUMA nodes, and the mask only breaks their ties.
+The *candidates* are the smallest sets of NUMA nodes that can hold the request, each as a bit mask. The
+container's other needs rule out some of them (``together``), and the scores of KEP-6007 choose among the
+others. The next step depends on the devices' role (``partners``):
+
+- Devices without partners are picked from the chosen NUMA nodes (``pick``).
+- *Leaders*, usually GPUs, also come from the chosen NUMA nodes, but their match with the NICs counts first.
+- *Followers*, usually NICs, are matched with their leaders on any NUMA node. The chosen NUMA nodes only break
+  their ties.
 """
 
 from __future__ import annotations
@@ -64,9 +70,9 @@ class PlacementContext:
 
 
 def place(request: DeviceRequest, context: PlacementContext) -> Placement:
-    """Choose ``request.size`` of the offered devices. Total: any request gets an answer.
+    """Choose ``request.size`` of the available and must-include devices. Every request gets a placement.
 
-    Without a snapshot every candidate is unscored and the structural rule decides.
+    Without a snapshot, no candidate has a score, so the distances and the ids of the NUMA nodes decide.
     """
     index, must_include = context.index, list(dict.fromkeys(request.must_include))
     available = request.available.difference(must_include) if must_include else request.available
@@ -79,7 +85,8 @@ def place(request: DeviceRequest, context: PlacementContext) -> Placement:
     placer = partial(_Placer, request, context, available=available, must_include=must_include)
     placement = placer(sets={}).best()
     located, groups = context.located, context.located.direct_links
-    # Bridges without tiers are only NUMA nodes that have passed for bridges.
+    # If the vendor plugin would overrule these GPUs, choose again among the best-linked sets. Bridges that
+    # form no tier of links are skipped: they are only NUMA nodes that were mistaken for bridges.
     if context.links_first and groups and (located.hives or located.links.tiers):
         if request.strict_mask:
             aligned = (one for one in available if index.mask.get(one, 0) & request.strict_mask)
@@ -92,9 +99,10 @@ def place(request: DeviceRequest, context: PlacementContext) -> Placement:
 
 
 class _Placer:
-    """One request with a choice. ``available`` is free of ``must_include``.
+    """Places one request that has more devices to choose from than it needs.
 
-    If there are ``sets`` (``best_linked``), the request gets one of them.
+    ``available`` and ``must_include`` are disjoint, and have no duplicates. If there are ``sets`` of
+    best-linked GPUs (``best_linked``), the request gets one of them.
     """
 
     def __init__(
@@ -131,7 +139,7 @@ class _Placer:
         return self.placement(choice, self.pick(choice))
 
     def place_leaders(self, role: Leads) -> Placement:
-        """Choose the NUMA nodes, rank their devices, and let the matcher take the best."""
+        """Choose the NUMA nodes, and take those of their devices that match the followers and CPUs best."""
         request = self._request
         pools = self._located.by_port(self._available)
         search = LeaderSearch(
@@ -152,7 +160,8 @@ class _Placer:
         extra_criteria: dict[Criterion, tuple[Near, Measure]] = {}
         requester = request.requester
         if role.required:
-            # The match judges the followers, wherever they are. Its worth has all criteria up to SAME_SWITCH.
+            # The worth of the match covers all criteria from GPUDIRECT_REACH to SAME_SWITCH. It accounts for
+            # the followers on any NUMA node, so they are left out of the container's other needs.
             extra_criteria[Criterion.GPUDIRECT_REACH] = (
                 purpose,
                 lambda mask: (is_subset(mask, request.strict_mask), search.worth(mask)),
@@ -178,7 +187,7 @@ class _Placer:
         return self.placement(choice, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, purpose))
 
     def _runners_up(self, choice: MaskChoice, favored: Sequence[DeviceId]) -> list[DeviceId]:
-        """Rank the mask's other devices, for the case that the match rules out favored ones."""
+        """Rank the other devices of the chosen NUMA nodes, which may match better than ``favored`` ones."""
         ranked = rank_devices(
             self._available,
             len(favored),
@@ -193,6 +202,7 @@ class _Placer:
         return [device for device in ranked if device in others]
 
     def place_followers(self, role: Follows) -> Placement:
+        """Take the devices that match the leaders best, even if they are not on the chosen NUMA nodes."""
         request, index = self._request, self._index
         choice = self.choose_mask(request.requester)
         pools = self._available_by_port(self._filling_order(choice.mask or 0))
@@ -206,6 +216,7 @@ class _Placer:
         picked = pick_at(best, pools, index=index, freed_at=self._context.freed_at)
         mask = index.mask_of((*self._must_include, *picked.ids))
         if choice.mask and not all(port.mask & choice.mask for port in best):
+            # The match has overruled the chosen NUMA nodes, so their comparison is no longer the reason.
             candidates = (Candidate(mask, preferred=True, score=0),)
             reasons = MaskReasons(choice.reasons.allocated_mask, near=Near.PARTNERS)
             choice = MaskChoice(mask, mask, Rule.PREFERRED, candidates, choice.available_mask, reasons)
@@ -214,13 +225,17 @@ class _Placer:
         return self.placement(choice, picked)
 
     def choose_mask(self, requester: Requester, extra_criteria: ExtraCriteria | None = None) -> MaskChoice:
-        """Compare the narrowest masks, and return the reasons for which some of them lost."""
+        """Choose among the candidates, first by the container's needs and ``extra_criteria``, then by score.
+
+        The result has the reasons for which the other candidates lost.
+        """
         masks, scorer = self._fitting.masks, self._scorer
         if not masks:
             return MaskChoice(reasons=MaskReasons(requester.allocated_mask))
         extra_criteria = dict(extra_criteria or {})
         if self._packs and self._located.links.cross_numa_nodes:
-            # The plugin gives a later pod a bridge rather than a NUMA node, so packing those gains nothing.
+            # The vendor plugin gives a later pod linked GPUs even if they are on different NUMA nodes. So
+            # keeping links free matters more than keeping NUMA nodes free.
             extra_criteria[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
         preferred, reasons = keep_together(
             masks, requester, snapshot=self._context.snapshot, extra_criteria=extra_criteria
@@ -246,11 +261,12 @@ class _Placer:
         return choice
 
     def _best_fit(self, choice: MaskChoice) -> MaskChoice:
-        """Revise KEP-6007's choice: take the fewest free devices that suffice, and then spare the links.
+        """Revise KEP-6007's choice: prefer the fewest free devices that suffice, and then the best links.
 
-        Scores are percentages, so idle NUMA nodes with 4 and 2 devices score alike. A pod with one takes the
-        smaller, because only the other can hold a pod with four. That breaks ties for any resource. For
-        unequal numbers of GPUs it also beats the score, by which a lone GPU would be taken last.
+        Scores are percentages, so idle NUMA nodes with 4 and 2 devices score alike. A pod that requests one
+        device should take the smaller, because only the larger can hold a pod that requests four. For any
+        resource, this breaks a tie of the scores. If the NUMA nodes have different numbers of GPUs, it also
+        overrules the scores, by which the only GPU of a NUMA node would be taken last.
         """
         counts, has_links = self._fitting.counts, bool(self._located.links.tiers)
         beats_score = self._has_unequal_gpus()
@@ -272,16 +288,17 @@ class _Placer:
         return replace(choice, mask=best[0], structural=best[0], rule=Rule.BEST_FIT)
 
     def _has_unequal_gpus(self) -> bool:
-        """Return whether NUMA nodes differ in their whole GPUs, and no weights say what else to pack."""
+        """Return whether the NUMA nodes differ in their number of whole GPUs, and no weights are set."""
         located = self._located
         are_whole_gpus = located.kind is DeviceKind.GPU and not located.sharing.shared
         is_unequal = are_whole_gpus and len(set(map(len, self._index.on_node.values()))) > 1
         return is_unequal and self._scorer.options.weights == Weights()
 
     def _whole_links(self, mask: int) -> tuple[float, ...]:
-        """Measure the links that the container gets on these NUMA nodes, and those that it leaves.
+        """Measure the links that the container gets on these NUMA nodes, and those that stay free.
 
-        With ``prefer_closest``, it does not span sockets only to leave a link to a later pod.
+        With ``prefer_closest``, the distance of the NUMA nodes ranks between the two. So a container does not
+        span sockets only to leave a link to a later pod.
         """
         links, available = self._located.links, self._available
         pool = available & NO_IDS.union(*(self._index.on_node[node] for node in nodes_of(mask)))
@@ -325,7 +342,10 @@ class _Placer:
 
 
 class _Scorer:
-    """Scores masks over the requested resources (KEP-6007), or all that have state if those are unknown."""
+    """Scores sets of NUMA nodes as KEP-6007 does, over the resources that the container requests.
+
+    If those are not known, all resources of the snapshot count.
+    """
 
     def __init__(
         self, snapshot: Snapshot | None, options: PolicyOptions, requested: frozenset[ResourceName] | None
@@ -348,9 +368,10 @@ class _Scorer:
         return weighted_mean([(score, self._weights[name]) for name, score in scores.items()])
 
     def filling_order(self, node: int) -> tuple[int, int]:
-        """Sort the nodes of a chosen mask: which to empty first, under either strategy the fullest.
+        """Return the sort key that takes devices from the fullest chosen NUMA node first, under any strategy.
 
-        So what is left of them lies where most was free. Emptying the emptiest first makes NUMA nodes less
-        even than the kubelet's random choice does, and aligns fewer of the jobs to come (see the study).
+        The remaining devices then stay together on the emptiest NUMA node. In the study (``make study``), the
+        opposite order left the NUMA nodes less even than the kubelet's random choice, and aligned fewer later
+        pods.
         """
         return -self.aggregate(self.scores(1 << node)), node

@@ -1,14 +1,15 @@
-"""The order of preference among the devices that the kubelet offers.
+"""The order of preference among the available devices of a GetPreferredAllocation call.
 
 Each criterion only breaks the ties of those before it, and one that no choice meets is ignored. The table in
 docs/internals/placement.md has the same rows, and a worked example.
 
-A container's *leading* devices are its GPUs, else its NICs. They go through the whole list: ``together`` and
-the Topology Manager's comparison choose their NUMA nodes, then ``pick`` ranks the devices there, and
-``matching`` takes the best ones in that order. NICs that *follow* GPUs are matched on all NUMA nodes, so the
-criteria for NUMA nodes only break their remaining ties.
+A container's *leading* devices are its GPUs, or its NICs if it has no GPUs. They go through the whole list:
+``together`` and the Topology Manager's comparison choose their NUMA nodes, then ``pick`` ranks the devices on
+those, and ``matching`` takes the best ones in that order. NICs that *follow* GPUs are matched on all NUMA
+nodes, so the criteria for NUMA nodes only break their remaining ties.
 
-``together`` and ``matching`` compare in the order of this enumeration. Each entry names its module.
+A *pair* is a GPU with a NIC, and a *port* is a NIC's link, which all VFs of a PF share. ``together`` and
+``matching`` compare in the order of this enumeration. Each entry names its module.
 """
 
 from __future__ import annotations
@@ -20,11 +21,11 @@ class Criterion(IntEnum):
     """The most important criterion has the lowest value."""
 
     FEWEST_NUMA_NODES = auto()
-    """The devices span as few NUMA nodes as the offer allows (``candidates``)."""
+    """The devices span as few NUMA nodes as possible (``candidates``)."""
     EARLIER_DEVICES = auto()
     """They are on the NUMA nodes of the devices that the container already has (``together``)."""
     ROOM_FOR_DEVICES = auto()
-    """The container's remaining devices are free on those NUMA nodes (``together``)."""
+    """Those NUMA nodes have enough free devices for the container's other requests (``together``)."""
 
     GPUDIRECT_REACH = auto()
     """The most GPUs have one of the container's NICs below their root port (``matching``)."""
@@ -42,13 +43,16 @@ class Criterion(IntEnum):
     EXPECTED_CPUS = auto()
     """The NUMA nodes are those of the container's predicted or planned exclusive CPUs (``together``)."""
     ROOM_FOR_CPUS_AND_MEMORY = auto()
-    """The container's exclusive CPUs and pinned memory are free there (``together``)."""
+    """The NUMA nodes have room for the container's exclusive CPUs and pinned memory (``together``)."""
     BRIDGES_BETWEEN_NUMA_NODES = auto()
-    """Under ``most-allocated``, bridges that join NUMA nodes stay whole rather than those (``place``)."""
+    """Under ``most-allocated``, the most NVLink bridges stay whole, if some join NUMA nodes (``place``)."""
     UNEQUAL_NUMA_NODES = auto()
-    """Under ``most-allocated``, the fewest free GPUs that suffice, if the NUMA nodes differ (``place``)."""
+    """Under ``most-allocated``, the NUMA nodes have the fewest free GPUs that suffice (``place``).
+
+    This applies only if the machine's NUMA nodes differ in their number of GPUs.
+    """
     STRATEGY = auto()
-    """KEP-6007: optionally the closest NUMA nodes, then the score, then the lowest ids (``place``).
+    """As in KEP-6007, the closest NUMA nodes win if so configured, then the score, then the ids (``place``).
 
     Under ``most-allocated``, the fewest free devices and then the links come before the lowest ids.
     """

@@ -1,4 +1,8 @@
-"""Why a placement was made: data, rendered at the edge (log, Event, ``explain``)."""
+"""The result of a decision: the devices, and the reasons for them as data.
+
+``text`` turns the reasons into a sentence for the log, Events and ``explain``. A *mask* is a set of NUMA
+nodes, with one bit for each.
+"""
 
 from __future__ import annotations
 
@@ -11,25 +15,25 @@ from numaplace.core.topology_manager.compare import Rule
 
 
 class PlacementOutcome(StrEnum):
-    """What kind of answer was given."""
+    """Whether there was a choice, and whether NUMA nodes played a part in it."""
 
     PLACED = "placed"
-    """Devices were chosen by the comparison."""
+    """The NUMA nodes were compared, and the devices were chosen from the best ones."""
     ALL = "all"
-    """As many were asked for as were offered: nothing to choose."""
+    """All available devices were requested, so there was nothing to choose."""
     NO_TOPOLOGY = "no-topology"
-    """The offered devices have no NUMA node, or too few have one: chosen by group, age and id."""
+    """Too few available devices have a NUMA node, so only the criteria for devices applied."""
 
 
 class Near(StrEnum):
-    """The purpose of the devices' positions, if some of the offered devices were better than others."""
+    """The reason for the devices' positions in the PCI tree, if some positions were better than others."""
 
     PARTNERS = "partners"
     """To match the container's other devices."""
     FREE_PARTNERS = "free-partners"
     """To match free devices that the container still needs."""
     OTHERS_PAIRS = "others-pairs"
-    """To leave pairs possible for containers that need both kinds."""
+    """To leave a free GPU and the free NIC beside it to a container that needs both."""
     LINKED_GPUS = "linked-gpus"
     """To leave linked GPUs, or the slices of a card, free together."""
     CPUS = "cpus"
@@ -37,25 +41,24 @@ class Near(StrEnum):
 
 
 class VendorChoice(StrEnum):
-    """The result of asking a vendor's device plugin for its preference."""
+    """The result of a GetPreferredAllocation call to a vendor plugin."""
 
     TAKEN = "taken"
     INVALID = "invalid"
-    """The response had the wrong size, ids that were not offered, or lacked an id that must be included."""
+    """The response had the wrong size, had ids that were not available, or lacked a must-include id."""
     LATE = "late"
     FAILED = "failed"
 
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A mask that can hold the request. ``score`` is the weighted mean of ``scores``; 0 = none.
-
-    All candidates are equally wide. ``preferred`` ones keep the container together (``together``).
-    """
+    """A mask that can hold the request. All candidates of a request have the same number of NUMA nodes."""
 
     mask: int
     preferred: bool
+    """Whether the mask is among the best for the container's other needs (``together``)."""
     score: int
+    """The weighted mean of the resources' ``scores``; 0 if there are none."""
     scores: Mapping[ResourceName, int] = field(default_factory=dict)
 
 
@@ -66,7 +69,7 @@ class MaskReasons:
     allocated_mask: int = 0
     """The NUMA nodes of the container's earlier devices. It is set even if it ruled out no candidate."""
     lacking: Amounts = field(default_factory=dict)
-    """The container's pending amounts, if they are not free on some candidates."""
+    """The resources that the container still needs, with their amounts, if some candidates lack them."""
     is_guess: bool = False
     """Whether ``lacking`` was guessed from earlier containers, because the pod's spec is not known."""
     cpu_mask: int = 0
@@ -77,16 +80,16 @@ class MaskReasons:
 
 @dataclass(frozen=True, slots=True)
 class MaskChoice:
-    """``mask`` was chosen; ``structural`` is what it would have been without scores; None = no mask.
-
-    ``available_mask`` is the mask of all NUMA nodes that offered devices are on.
-    """
+    """The comparison of the candidates. The masks and ``rule`` are ``None`` if there was no comparison."""
 
     mask: int | None = None
     structural: int | None = None
+    """The mask that would have been chosen without scores."""
     rule: Rule | None = None
+    """The rule by which ``mask`` won."""
     candidates: tuple[Candidate, ...] = ()
     available_mask: int = 0
+    """The NUMA nodes of all available and must-include devices."""
     reasons: MaskReasons = field(default_factory=MaskReasons)
 
     @property
@@ -97,25 +100,27 @@ class MaskChoice:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The answer and its reasons.
-
-    The last of ``ids`` were picked among ``equals``, all equally good by NUMA and by their partners; empty:
-    none was left over. ``near`` says what their place on the PCI bus was chosen for, if it mattered.
-
-    ``vendor`` is the result of asking the vendor's device plugin, and ``by_vendor`` says that the ids are its
-    choice. ``moved_to`` is the mask of the devices' NUMA nodes if they are outside ``choice.mask``: the
-    plugin chose others, or shares were taken from less busy cards.
-    """
+    """The devices for one request, must-include first, and the reasons for them."""
 
     ids: tuple[DeviceId, ...]
     outcome: PlacementOutcome
     strategy: Strategy
     choice: MaskChoice = MaskChoice()
     equally_good: frozenset[DeviceId] = frozenset()
+    """The devices from which the last ids were picked. They are equal in NUMA nodes and in near NICs or GPUs.
+
+    A vendor plugin may choose among them. The set is empty if there was no choice.
+    """
     by_vendor: bool = False
+    """Whether the ids are the vendor plugin's choice."""
     near: Near | None = None
     vendor: VendorChoice | None = None
+    """The result of the call to the vendor plugin; ``None`` without a call, or if it has no preference."""
     moved_to: int | None = None
+    """The devices' NUMA nodes, if they are outside ``choice.mask``.
+
+    That happens if the vendor plugin chose other devices, or if shares were taken from less busy cards.
+    """
 
     @property
     def mask(self) -> int | None:

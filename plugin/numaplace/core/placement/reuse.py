@@ -1,8 +1,11 @@
-"""An init container's devices, which the kubelet passes on to the pod's next containers without a call.
+"""Accounts for an init container's devices, which the kubelet reuses for the pod's next containers.
 
-So the init container's call is the only chance to choose them well for those *heirs*. For example, an init
-container requests 8 VFs, and the main container 8 VFs and 8 GPUs. The VFs are chosen beside 8 GPUs, instead
-of being packed on one port. At the call for the GPUs, the main container counts as holding these VFs.
+The kubelet makes no GetPreferredAllocation call for reused devices. So the init container's call is the only
+chance to choose them well for the sidecars and app containers that will keep them.
+
+For example, an init container requests 8 VFs, and the app container 8 VFs and 8 GPUs. The VFs are chosen
+beside 8 GPUs, instead of being packed on one port. In the call for the GPUs, these VFs count as allocated to
+the app container.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from numaplace.core.placement.upcoming import with_allocated
 
 
 def with_reusing_containers(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
-    """Return an init container's request as if it also requested its heirs' other devices."""
+    """Add to an init container's request the other devices of the containers that will reuse its devices."""
     reusing = list(_reusing_containers(request))
     if not reusing:
         return request
@@ -34,7 +37,7 @@ def with_reusing_containers(request: DeviceRequest, node: NodeFacts) -> DeviceRe
     team = with_team(as_reusing, node).requester
     larger = Counter(request.requester.pending) | Counter(team.pending)
     if (most := max(container.limits[request.resource] for container in reusing)) > request.size:
-        # That heir adds devices to these, so their NUMA nodes need room for all of them.
+        # A later container adds more devices to these, so their NUMA nodes need room for all of them.
         larger[request.resource] = most
     return replace(
         request, requester=replace(request.requester, allocated=team.allocated, pending=dict(larger))
@@ -42,13 +45,14 @@ def with_reusing_containers(request: DeviceRequest, node: NodeFacts) -> DeviceRe
 
 
 def with_reused(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
-    """Return the request as if its container already held the other devices that it will reuse."""
+    """Count the devices of other resources that the container will reuse as already allocated to it."""
     for name, ids in request.requester.reusable.items():
         needed = request.requester.pending.get(name)
         if needed and needed == len(ids):
             request = with_allocated(request, name, tuple(ids), node)
         elif needed:
-            # Only their NUMA nodes count here. ``predicted_offer`` has the devices.
+            # The container reuses only some of them, or needs more, so the resource stays pending. Only the
+            # NUMA nodes are noted here, and ``predicted_offer`` treats the devices as must-include.
             mask = union_of(node.masks(name).get(device, 0) for device in ids)
             mask |= request.requester.allocated_mask
             request = replace(request, requester=replace(request.requester, allocated_mask=mask))
@@ -56,7 +60,7 @@ def with_reused(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
 
 
 def _reusing_containers(request: DeviceRequest) -> Iterator[Container]:
-    """Yield the lasting containers that take over the call's devices; none unless an init container calls."""
+    """Yield the sidecars and app containers that will reuse the devices of an init container's call."""
     pod, remaining = request.requester.pod, 0
     for container in pod.in_order if pod else ():
         amount = container.limits.get(request.resource, 0)

@@ -34,9 +34,10 @@ class Headroom:
 class PlacementSettings:
     """The configuration's placement keys as values; ``config.placement`` builds them.
 
-    ``strategies`` overrides ``strategy`` per resource. ``vendor_chooses`` are the relayed resources whose
-    plugin chooses the devices; ``for_resource`` derives ``chooser`` from it. ``numaplace_chooses`` are the
-    other relayed resources.
+    ``strategies`` overrides ``strategy`` for single resources. Resources that numaplace relays for a vendor
+    plugin are either in ``vendor_chooses`` or in ``numaplace_chooses``, depending on which of the two has the
+    last word on the devices. ``for_resource`` returns the ``strategy`` and ``chooser`` of one resource.
+    ``closeness`` says which resources form pairs, such as GPUs and NICs.
     """
 
     strategy: Strategy = Strategy.NONE
@@ -52,7 +53,8 @@ class PlacementSettings:
     chooser: Chooser = Chooser.NUMAPLACE
     deadline_seconds: float = 0.2
 
-    # NRI's exclusive mode. ``cpu_options`` are the kubelet's; ``shared_min`` is per NUMA node.
+    # For NRI's exclusive mode, in which numaplace assigns CPUs and memory. ``cpu_options`` are named as those
+    # of the kubelet's static CPU policy. ``shared_min`` CPUs of each NUMA node stay shared.
     policy: PolicyName = PolicyName.BEST_EFFORT
     scope: Scope = Scope.CONTAINER
     pin_memory: bool = False
@@ -60,8 +62,10 @@ class PlacementSettings:
     cpu_options: Mapping[str, str] = field(default_factory=dict)
     shared_min: int | None = None
 
-    # Steering. ``trusted``: only the declared ``requests`` arrive. ``always``: also steer requests that are
-    # not interchangeable. A decision that needs more than ``max_predictions`` withholds nothing.
+    # For steering, which withholds the topology of devices so that the kubelet chooses another NUMA node.
+    # With ``trusted``, only the declared ``requests`` are expected to arrive. With ``always``, pods of mixed
+    # sizes are steered too, although one may then take the room that a later one needs. A decision that needs
+    # more than ``max_predictions`` withholds nothing.
     requests: tuple[Request, ...] = ()
     trusted: bool = False
     headroom: Headroom = field(default_factory=Headroom)
@@ -81,7 +85,7 @@ class PlacementSettings:
 
     @property
     def cpus_follow(self) -> bool:
-        """Whether, in NRI's exclusive mode, the leading devices decide the NUMA nodes of CPUs and memory."""
+        """Whether, in NRI's exclusive mode, CPUs and memory follow the container's GPUs, or else its NICs."""
         return not self.strict and self.closeness != CLOSENESS_OFF
 
     def for_resource(self, resource: ResourceName) -> PlacementSettings:
@@ -94,7 +98,8 @@ class PlacementSettings:
     def options_for(self, pod: Pod | None, resources: Collection[ResourceName] = ()) -> PolicyOptions:
         """Return the options for a decision about these device resources.
 
-        The pod's annotation comes first, then the resources' strategy if they agree, then ``strategy``.
+        The strategy comes from the pod's annotation. Without one, it is the strategy of the resources if they
+        all have the same, and otherwise ``strategy``.
         """
         options = self.options
         if self.strategies and len(strategies := self.strategies_of(resources)) == 1:

@@ -1,4 +1,10 @@
-"""A container that needs only GPUs, or only NICs, leaves pairs of both to the containers that need them."""
+"""Lets a container that needs only GPUs, or only NICs, leave pairs of both to containers that need them.
+
+A free GPU and a free NIC are a *pair* in each *area* that they share: a card, a PCIe switch or a root port.
+Taking a device *costs* a pair if its area has no more free devices than free partners of the other kind. For
+example, a switch has two free GPUs and one free NIC. The first GPU costs nothing, and the second costs the
+pair.
+"""
 
 from __future__ import annotations
 
@@ -9,27 +15,30 @@ from math import inf
 from numaplace.core.model.pci import GPUDIRECT, Site
 
 Sites = Mapping[Site, int]
-"""The number of devices at each site."""
+"""The number of devices at each site, which is a position in the PCI tree."""
 
 _COSTS = (1, 1, 1000)
-"""The cost of losing a pair in a card, a switch and a root port, where GPUDirect RDMA ends."""
+"""The cost of a pair in a card, a switch and a root port. Beyond a root port, GPUDirect RDMA is not used."""
 
 
 class Sparing:
-    """Follows the ``available`` devices of a resource while some are taken. ``partners`` are free."""
+    """Computes the costs of a resource's ``available`` devices while they are taken.
+
+    ``partners`` are free.
+    """
 
     def __init__(self, available: Sites, partners: Sites) -> None:
         self._partners = _by_area(partners)
         self._left = _by_area(available)
 
     def cheapest(self, sites: Iterable[Site]) -> dict[Site, float]:
-        """Return the sites at which a device costs the fewest pairs, and for how many devices that holds."""
+        """Return the sites with the lowest cost, each with the number of devices to take before it rises."""
         costs = {site: self._cost(site) for site in sites}
         least = min(cost for cost, _ in costs.values())
         return {site: lasting for site, (cost, lasting) in costs.items() if cost == least}
 
     def cost_after(self, site: Site, taken: int) -> int:
-        """Return the cost of a device at the site, once ``taken`` more devices are gone from there."""
+        """Return the cost of a device at the site, after ``taken`` more devices have been taken from it."""
         return self._cost(site, taken)[0]
 
     def take(self, site: Site, count: int) -> None:

@@ -1,6 +1,7 @@
-"""The containers of a pod that count together, because one has the GPUs and another only their NICs.
+"""Treats containers of a pod as one *team* if some request only GPUs, and others only the NICs for them.
 
-Multus's injector adds all VFs to a pod's first container, and the pod's containers share their network.
+Multus's injector adds all VFs to a pod's first container, even if another container has the GPUs. The
+containers share the pod's network, so these VFs should still be near the GPUs.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from numaplace.core.placement.call import DeviceRequest, NodeFacts
 
 
 def with_team(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
-    """Return the request as if its container also had, and requested, the devices of its team."""
+    """Add the allocated and pending devices of the team's other containers to those of the requester."""
     requester = request.requester
     if requester.pod is None or requester.container is None:
         return request
@@ -34,10 +35,10 @@ def with_team(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
 def _team_of(
     pod: Pod, container: str, closeness: Closeness, kinds: Mapping[ResourceName, DeviceKind]
 ) -> list[tuple[Container, ResourceName]]:
-    """Return the other containers of a container's team, each with its paired resources.
+    """Return the other containers of a container's team, once for each of their paired resources.
 
-    The team consists of the lasting containers that request a resource without its partner, while another
-    such container requests that partner.
+    A sidecar or app container belongs to the team if it requests a resource without its partner, while
+    another one requests only that partner. The result is empty if ``container`` is not in the team.
     """
     if len(pod.in_order) == 1:
         return []

@@ -1,4 +1,4 @@
-"""A placement in words: one sentence for the log, the demo and Events. The data stays the truth."""
+"""Turns the reasons of a placement into one sentence, for the log, the demo and Events."""
 
 from __future__ import annotations
 
@@ -25,12 +25,14 @@ NEAR = {
     Near.LINKED_GPUS: "; linked devices are left to larger requests",
     Near.CPUS: "; of the devices there, those beside free CPUs",
 }
+"""Added to the sentence if the devices' positions mattered within the chosen NUMA nodes."""
 BEST_MASK = {
     Near.PARTNERS: "nearest to the container's other devices: {}",
     Near.FREE_PARTNERS: "{} has the best match with free devices that the container also needs",
     Near.LINKED_GPUS: "{} keeps the most linked GPUs together",
     Near.CPUS: "{} has the most free CPUs for the container",
 }
+"""The sentence if the devices' positions decided the NUMA nodes, which replace the braces."""
 
 
 def numa_text(mask: int | None) -> str:
@@ -44,7 +46,7 @@ def amount_text(name: ResourceName, amount: int) -> str:
 
 
 def scores_text(scores: Mapping[int, int]) -> str:
-    """Return ``NUMA 1 scores 12, NUMA 0 37``, of scores by mask in their order."""
+    """Return a text such as ``NUMA 1 scores 12, NUMA 0 37`` for scores by NUMA mask, in their order."""
     verbs = ("" if number else "scores " for number in range(len(scores)))
     return ", ".join(
         f"{numa_text(mask)} {verb}{score}" for verb, (mask, score) in zip(verbs, scores.items(), strict=True)
@@ -52,7 +54,7 @@ def scores_text(scores: Mapping[int, int]) -> str:
 
 
 def why(placement: Placement) -> str:
-    """Return one sentence on why these devices, naming the losers and the scores that mattered."""
+    """Return why the devices were chosen, with the scores of the other NUMA nodes if those mattered."""
     sentence = _why_mask(placement)
     if placement.near is not None and placement.near is not placement.choice.reasons.near:
         sentence += NEAR[placement.near]
@@ -68,7 +70,7 @@ def why(placement: Placement) -> str:
 
 
 def pairs_text(pairs: Sequence[Pair], *, most: int = MAX_PAIRS) -> str:
-    """Return ``GPU-08a5… with 0000:17:00.4: PIX``, of several pairs one after the other."""
+    """Return a text such as ``GPU-08a5… with 0000:17:00.4: PIX`` for each pair, joined by commas."""
     shown = [f"{pair.ids[0]} with {pair.ids[1]}: {pair.level.label}" for pair in pairs[:most]]
     if len(pairs) > most:
         shown.append(f"{len(pairs) - most} more pairs, at worst {worst_level(pairs).label}")
@@ -86,7 +88,8 @@ def _why_mask(placement: Placement) -> str:
     if choice.rule is Rule.PREFERRED and reasons.near and not (reasons.lacking or reasons.cpu_mask):
         sentence = BEST_MASK[reasons.near].format(chosen)
     elif not others and choice.available_mask == choice.mask and width(choice.mask) == 1:
-        # Nothing else is free, or the Topology Manager has chosen: the kubelet does not say which.
+        # Either no other device is free, or the Topology Manager has chosen the NUMA node. The call does not
+        # show which of the two is the case.
         sentence = f"the kubelet offered devices of {chosen} only"
     elif not others:
         together = " together" if width(choice.mask) > 1 else ""

@@ -1,4 +1,7 @@
-"""Which NUMA masks keep a container together: its devices, its CPUs and its memory on the same nodes."""
+"""Prefers the NUMA nodes that can hold a whole container: its other devices, its CPUs and its memory.
+
+Each candidate is a *mask*: a set of NUMA nodes, with one bit for each.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +28,13 @@ def keep_together(
     snapshot: Snapshot | None,
     extra_criteria: ExtraCriteria,
 ) -> tuple[Sequence[int], MaskReasons]:
-    """Keep the best masks by each ``Criterion`` in turn. Resources without state do not count.
+    """Return the masks that are best by each ``Criterion`` in turn, and the reasons why the others lost.
+
+    Pending resources that the snapshot does not know are ignored.
 
     Under the Topology Manager policy ``none``, the kubelet takes CPUs and memory without regard to the
-    devices. They can only end up beside the devices where enough of them are free. Memory also cannot where
-    the kubelet takes it from several NUMA nodes together, and one of them is outside the mask.
-    docs/internals/results.md has the effect.
+    devices. So they can only end up beside the devices if enough of them are free there.
+    docs/internals/results.md has the effect of this preference.
     """
     allocated_mask, cpu_mask = requester.allocated_mask, requester.cpu_mask
     tallies, states = (snapshot.tallies, snapshot.device_states) if snapshot else ({}, {})
@@ -87,6 +91,10 @@ def highest(masks: Sequence[int], measure: Measure) -> Sequence[int]:
 
 
 def _memory_masks(mask: int, groups: Collection[int]) -> list[int]:
-    """Return the sets within ``mask`` that memory may come from: its nodes in no group, and whole groups."""
+    """Return the subsets of ``mask`` from which the kubelet may take memory.
+
+    Once a container has memory from a group of several NUMA nodes, the kubelet uses that group only as a
+    whole. So the subsets are the NUMA nodes that are in no group, and each group that lies within the mask.
+    """
     ungrouped = mask & ~union_of(groups)
     return [ungrouped, *(group for group in groups if group & mask == group)]

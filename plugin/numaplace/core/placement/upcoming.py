@@ -1,4 +1,8 @@
-"""Predicts the kubelet's calls for a container's other resources, which it makes in random order."""
+"""Predicts the kubelet's GetPreferredAllocation calls for a container's other resources.
+
+The kubelet makes these calls in random order, so the call for a NIC can come before the call for the GPU that
+it should follow. With the predicted request, ``decide`` chooses such a *leader* first.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,10 @@ from numaplace.core.placement.partners import free_devices
 
 
 def vendors_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
-    """Return the container's resource that a vendor's plugin may put anywhere; of several, the GPUs."""
+    """Return the container's resource whose NUMA nodes numaplace cannot decide alone (``Resource.leads``).
+
+    If there are several, GPUs come first. The result is ``None`` if the container's spec is not known.
+    """
     if request.requester.requested is None:
         return None
 
@@ -27,7 +34,7 @@ def vendors_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | No
 
 
 def own_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
-    """Return a resource that is still to come, and leads the request's."""
+    """Return a pending resource that the request's devices have to follow, such as the GPUs of NICs."""
     closeness, kinds = node.resources[request.resource].settings.closeness, kinds_of(node.located)
     upcoming = closeness.partners_of(request.resource, kinds).keys() & request.requester.pending.keys()
     return min((name for name in upcoming if closeness.leads(name, request.resource, kinds)), default=None)
@@ -36,7 +43,7 @@ def own_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
 def upcoming_request(
     request: DeviceRequest, node: NodeFacts, resource: ResourceName | None
 ) -> DeviceRequest | None:
-    """Predict the kubelet's call for another resource; ``None`` if no such call can still come."""
+    """Predict the request for another resource; ``None`` if it is not pending, or has too few devices."""
     requester = request.requester
     if resource is None or resource == request.resource or resource not in requester.pending:
         return None
@@ -47,7 +54,7 @@ def upcoming_request(
     pending = {name: amount for name, amount in requester.pending.items() if name != resource}
     requester = replace(requester, pending={**pending, request.resource: request.size})
     if requester.pod is not None and requester.requested is not None and resource not in requester.requested:
-        # Another container of the team requests it, with its own CPUs.
+        # Another container of the pod requests the resource (``team``), and has its own CPUs and memory.
         other = [one for one in requester.pod.in_order if resource in one.limits][-1]
         amounts = amounts_of(requester.pod, other)
         pending = {one: amount for one, amount in requester.pending.items() if one in node.located} | amounts
@@ -75,10 +82,11 @@ def upcoming_request(
 def predicted_offer(
     request: DeviceRequest, node: NodeFacts, resource: ResourceName, size: int
 ) -> tuple[Ids, Ids]:
-    """Return the devices of another resource that the kubelet will take in any case, and those it will offer.
+    """Return the must-include and the other available devices of the later call for a resource.
 
-    It follows ``core.managers.devices``: devices of init containers first, then those of the Topology
-    Manager's NUMA nodes, which this call's offer reveals if it leaves out the free devices of others.
+    This follows the kubelet's device manager (``core.managers.devices``). The devices of init containers are
+    reused first. If the Topology Manager's NUMA nodes have enough free devices, only those are available.
+    Otherwise they all become must-include, and the free devices of the other NUMA nodes are available.
     """
     must_include = frozenset(sorted(request.requester.reusable.get(resource, NO_IDS))[:size])
     if len(must_include) == size:
@@ -94,7 +102,11 @@ def predicted_offer(
 
 
 def _affinity(request: DeviceRequest, node: NodeFacts) -> int:
-    """Return the NUMA nodes to which the kubelet has confined the request; 0 if it has not."""
+    """Return the mask of the NUMA nodes that the Topology Manager has chosen; 0 if the call shows none.
+
+    The call shows them if its available devices leave out the free devices of other NUMA nodes. It also shows
+    them by must-include devices that do not come from an init container.
+    """
     if request.affinity is not None:
         return request.affinity
     masks = node.masks(request.resource)
@@ -109,7 +121,7 @@ def _affinity(request: DeviceRequest, node: NodeFacts) -> int:
 def with_allocated(
     request: DeviceRequest, leader: ResourceName, ids: Sequence[DeviceId], node: NodeFacts
 ) -> DeviceRequest:
-    """Return the request as if the container already held the devices chosen in advance."""
+    """Return the request as if these devices of another resource were allocated, and no longer pending."""
     masks, earlier = node.masks(leader), request.requester
     requester = replace(
         earlier,
@@ -121,4 +133,5 @@ def with_allocated(
 
 
 def on_nodes(ids: Ids, mask: int, masks: Mapping[DeviceId, int]) -> Ids:
+    """Return the ids on the NUMA nodes of ``mask``. ``masks`` has the NUMA nodes of each device."""
     return frozenset(device for device in ids if masks.get(device, 0) & mask)

@@ -1,9 +1,12 @@
-"""Combine numaplace's placement with the preference of a vendor's device plugin.
+"""Combines numaplace's placement with the preference of a vendor's device plugin.
 
-The plugin knows things that its device list does not show: links between GPUs, the load of shared cards, a
-scheduler's booking. It therefore gets the kubelet's whole offer, and the order of the ids breaks its ties.
-Some plugins ignore the order. They are called again with a narrower offer, but only if the container cannot
-lose by it: it gets one whole device, devices without links, or GPUs with as many XGMI links as the plugin's.
+The plugin knows things that its device list does not show: links between GPUs, the load of shared cards, or
+the card that its own scheduler has reserved. With ``vendor_first``, it therefore gets all available devices,
+in an order that makes it break its ties as numaplace prefers.
+
+Some plugins ignore the order. They are called again with only numaplace's best devices, but only if that
+cannot harm the container: it requests one whole device, the devices have no links, or numaplace's GPUs have
+as many XGMI links as the plugin's.
 """
 
 from __future__ import annotations
@@ -24,13 +27,13 @@ Response = Sequence[DeviceId] | VendorChoice | None
 """The plugin's unchecked ids, or why there are none; ``None`` if it has no preference."""
 
 Steps = Generator[PreferredCall, Response, Placement]
-"""Yields each call to a vendor's plugin, receives the response, and returns the placement."""
+"""Yields each call to a vendor plugin, receives the response, and returns the placement."""
 
 
 def vendor_first(
     placement: Placement, call: PreferredCall, index: DeviceIndex, sharing: Sharing, *, hives: Sequence[Ids]
 ) -> Steps:
-    """Let the plugin choose from the whole offer."""
+    """Let the plugin choose among all available devices. ``hives`` are the groups of GPUs with XGMI links."""
     available = frozenset(call.available).difference(call.must_include)
     order = preference_order(placement, available, call.must_include, index=index, sharing=sharing)
     placed = _with_ids(placement, tuple(order[: call.size]), index)
@@ -38,10 +41,12 @@ def vendor_first(
     chosen = _accept(placed, full_call, (yield full_call), index)
     lossless = sharing.unlinked or (call.size == 1 and sharing.whole)
     if not lossless and sharing.whole and _is_as_linked(placement.ids, chosen.ids, hives=hives, index=index):
-        # Among the equals, the plugin would take the lowest addresses, which may break an idle hive.
+        # Offer only numaplace's own GPUs. Among equally good ones, the plugin would take the lowest PCI
+        # addresses, which may break up an idle hive.
         lossless, placement = True, replace(placement, equally_good=NO_IDS)
     if chosen.by_vendor and lossless and not _is_as_good(chosen.ids, placement):
-        # A plugin that has to have its first choice, such as a scheduler's booking, returns nothing here.
+        # If the plugin insists on its first choice, such as a card that its scheduler has reserved, it
+        # returns no usable device here, and the first response stands.
         narrow = _narrowed_call(placement, call, index)
         second = _accept(placement, narrow, (yield narrow), index)
         if second.by_vendor:
@@ -60,7 +65,7 @@ def numaplace_first(placement: Placement, call: PreferredCall, index: DeviceInde
 def _is_as_linked(
     placed: Sequence[DeviceId], vendor_ids: Sequence[DeviceId], *, hives: Sequence[Ids], index: DeviceIndex
 ) -> bool:
-    """Return whether numaplace's GPUs are known to cost neither an XGMI link nor a further NUMA node."""
+    """Return whether numaplace's GPUs have at least the XGMI links of the plugin's, on no more NUMA nodes."""
     return (
         NO_IDS.union(*hives).issuperset(vendor_ids)
         and linked_pairs(placed, hives) >= linked_pairs(vendor_ids, hives)
@@ -69,6 +74,7 @@ def _is_as_linked(
 
 
 def _narrowed_call(placement: Placement, call: PreferredCall, index: DeviceIndex) -> PreferredCall:
+    """Return a call that leaves the plugin a choice only among the placement's equally good devices."""
     available = tuple(index.ordered({*placement.equally_good, *placement.ids}))
     if not placement.equally_good:
         return replace(call, available=available)
@@ -77,7 +83,7 @@ def _narrowed_call(placement: Placement, call: PreferredCall, index: DeviceIndex
 
 
 def _accept(placement: Placement, call: PreferredCall, response: Response, index: DeviceIndex) -> Placement:
-    """Use the response as the kubelet would: ignore ids that were not offered, and fill up a short one."""
+    """Use the response as the kubelet would: ignore ids that were not available, and fill up a short one."""
     if response is None:
         return placement
     if isinstance(response, VendorChoice):
