@@ -1,4 +1,10 @@
 """Chooses the device topology to withhold, so that a stock Topology Manager follows the strategy.
 
-``turn`` plans for a pod that the binding gate has announced. ``guess`` plans for an unknown next pod.
+To *withhold* a NUMA node is to publish its free devices without topology. The kubelet then has no hint for
+that NUMA node, and picks another. A *withheld set* names such NUMA nodes for each resource. The *marker* is a
+placeholder device that a pod without real devices requests in order to be steered in the same way.
+
+``turn`` plans for a pod that the binding gate has announced before binding it; the pod's *turn* lasts until
+the kubelet has admitted it. Without the gate, the next pod is unknown, and ``guess`` plans for every request
+that may arrive.
 """

@@ -1,4 +1,8 @@
-"""Determines whether a pod needs NUMA-aligned resources, and whether the kubelet has allocated them all."""
+"""Determines whether a pod needs NUMA-aligned resources, and whether the kubelet has allocated them all.
+
+"Listed" means shown by PodResources' List. The *marker* is the placeholder device that makes a pod without
+real devices steerable (``core.steering``).
+"""
 
 from __future__ import annotations
 

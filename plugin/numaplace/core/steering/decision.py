@@ -1,4 +1,4 @@
-"""Steering decisions and their reasons. ``text`` renders them."""
+"""Steering decisions and their reasons. ``text`` renders them, and ``core.steering`` defines the terms."""
 
 from __future__ import annotations
 
@@ -71,8 +71,9 @@ NOTHING_TO_DO = frozenset(
 class Refusal:
     """A decision not to steer ``resources`` (empty: all), which keep their true topology.
 
-    ``request`` is the request that cannot be steered, and ``other`` one that conflicts with it. ``harm`` says
-    how it would be worse off, ``mask`` names the NUMA nodes concerned, and ``what`` adds detail to the text.
+    ``request`` is the request that cannot be steered, and ``other`` is a request that conflicts with it.
+    ``harm`` says how the request would be worse off, ``mask`` names the NUMA nodes concerned, and ``what``
+    adds detail to the text.
     """
 
     reason: Reason
@@ -86,9 +87,11 @@ class Refusal:
 
 @dataclass(frozen=True, slots=True)
 class RequestForecast:
-    """The outcomes for one request: without steering, according to the strategy, and with this decision.
+    """The predicted admissions of one request.
 
-    If the first two differ, ``scores`` has the KEP-6007 scores of their NUMA masks.
+    ``stock`` is the result without steering, ``wanted`` the result that the strategy prefers, and ``steered``
+    the result with this decision. If the first two differ, ``scores`` has the KEP-6007 scores of their NUMA
+    masks.
     """
 
     request: Request
@@ -102,7 +105,7 @@ class RequestForecast:
 class WithoutSteering:
     """The NUMA nodes that a steered container would have had otherwise; ``scores`` as in ``RequestForecast``.
 
-    ``strategy`` is set in a turn, where the pod may have chosen its own.
+    ``strategy`` is set if the binding gate has announced the pod, which may have chosen its own strategy.
     """
 
     mask: int

@@ -1,7 +1,8 @@
-"""Tracks the devices whose topology is withheld, for GetPreferredAllocation.
+"""Tracks the devices that are published without topology ("hidden"), for GetPreferredAllocation.
 
-The kubelet computes a container's hints, selects the devices to offer, and then calls the plugin. A new
-device list may arrive between these steps, so the offer may reflect an earlier withheld set.
+The kubelet computes a container's hints, selects the available devices, and then calls the plugin. A new
+device list may arrive between these steps. The container's NUMA nodes may then have been chosen under an
+earlier list than the one that the available devices come from.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from numaplace.core.model.names import DeviceId, Ids
 from numaplace.core.steering.published_topology import HiddenNodes, is_mixed, looked_at
 
 LOOK_SECONDS = 1.0
-"""Longer than from the Topology Manager's decision on a container to the call to us."""
+"""An upper bound on the time between the Topology Manager's decision and its GetPreferredAllocation call."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +56,7 @@ class HiddenDevices:
         return self._last.nodes > 0 and self._last.at_seconds > seconds
 
     def looked_at(self, available: Ids, must_include: Sequence[DeviceId], size: int) -> Ids:
-        # The topology that is withheld now was also withheld at the last change.
+        # Every device that is hidden now was already hidden at the last change, so that record is complete.
         return looked_at(available, must_include, size, hidden=self._last.hidden, nodes=self._last.nodes)
 
 

@@ -2,8 +2,9 @@
 
 Under the scope ``container``, the Topology Manager places each init container by itself. A later container
 must then be where it can reuse that container's exclusive CPUs and devices (``generateCPUTopologyHints``,
-``generateDeviceTopologyHints``). Ordinary init containers get no marker, so the kubelet puts them on the
-lowest NUMA node with room, and the later container follows.
+``generateDeviceTopologyHints``). Ordinary init containers are not given the marker, the placeholder device
+that makes a container steerable. So the kubelet puts them on the lowest NUMA node with room, and the later
+container follows.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """The state of the kubelet's managers as far as numaplace can know it, for the daemon and the simulator.
 
-The pods' specs give the range that init containers may hold (``core.prediction.unseen``). The kubelet's
-checkpoint names their devices (``core.state.unlisted_devices``).
+PodResources' List omits init containers, although they may keep CPUs, memory and devices. The pods' specs
+give the least and the most that they may hold (``core.prediction.unseen``). The kubelet's checkpoint names
+their devices (``core.state.unlisted_devices``).
 """
 
 from __future__ import annotations
@@ -81,13 +82,17 @@ def _located(snapshot: Snapshot, resource: ResourceName, ids: Ids, *, more: int)
 
 
 def _homes(node: KubeletModel, snapshot: Snapshot, pod: Pod, use: PodUse) -> Mapping[str, int]:
-    """Return the NUMA nodes on which each container may be. An init container's follow from later ones."""
+    """Return the mask of the NUMA nodes on which each container may be, by container name.
+
+    List does not show init containers, so their NUMA nodes are inferred from the containers after them.
+    """
     anywhere = node.topology.mask
     homes = {one.name: snapshot.container_mask(one) or anywhere for one in use.containers}
     if node.scope is Scope.POD and node.policy is PolicyName.SINGLE_NUMA_NODE:
         shared = union_of(map(snapshot.container_mask, use.containers)) or anywhere
         return {one.name: shared for one in pod.in_order}
-    # A container's hints include the CPUs and devices that it may reuse, and these policies insist on them.
+    # A container's hints include the CPUs and devices that it may reuse from an init container. A policy that
+    # rejects unaligned pods therefore puts both containers on the same NUMA node.
     following: dict[ResourceName, int] = {}
     for container in reversed(pod.in_order):
         tying = [name for name in amounts_of(pod, container) if _ties(node, snapshot, name)]
@@ -98,6 +103,7 @@ def _homes(node: KubeletModel, snapshot: Snapshot, pod: Pod, use: PodUse) -> Map
 
 
 def _ties(node: KubeletModel, snapshot: Snapshot, resource: ResourceName) -> bool:
+    """Return whether reusing this resource forces a container onto the NUMA node of an init container."""
     if not node.refuses or node.scope is Scope.POD:
         return False
     if (devices := snapshot.device_states.get(resource)) is not None:

@@ -1,4 +1,4 @@
-"""Uses a rejection by the kubelet to settle a verdict that the model cannot settle.
+"""Denies a pod whose admission the model cannot predict, if the kubelet has just rejected an equal pod.
 
 PodResources never shows whether an init container has kept a CPU (``core.prediction.unseen``), and that
 doubt lasts as long as its pod runs. Under the scope ``container``, it can decide the next pod's admission.
@@ -10,7 +10,8 @@ containers go to the next NUMA node. The gate has to allow such a pod. But a Dep
 pod at once, so the gate would allow several pods each second, and all would fail.
 
 A *precedent* is a pod that was allowed in such doubt, and that the kubelet has rejected. The kubelet gives
-equal pods the same result in the same state, so further pods of that shape are denied.
+equal pods the same result in the same state, so further pods with the same requests (``same_shape``) are
+denied.
 """
 
 from __future__ import annotations
@@ -23,7 +24,11 @@ from numaplace.core.prediction.state import ManagersState, StateUnknown
 from numaplace.core.steering.turn import Turn, same_shape
 
 PRECEDENT_SECONDS = 300.0
-"""The lifetime of a precedent. It is the gate's limit for a pod's denials, so a wrong one expires as soon."""
+"""The lifetime of a precedent.
+
+It equals the longest time for which the gate denies one pod, so a wrong precedent does not outlast that
+limit.
+"""
 
 _SAME_STATE = (
     f"{TOPOLOGY_AFFINITY_ERROR}: the kubelet has rejected a pod with the same requests, and the node's "
@@ -40,11 +45,11 @@ class Precedent:
     until_seconds: float
 
     def cause_for(self, pod: Pod, turn: Turn, state: ManagersState, *, now_seconds: float) -> str:
-        """Return why a pod would be rejected too; empty if it may fit. ``turn`` was planned on ``state``.
+        """Return why a pod would be rejected too; empty if it may fit. ``turn`` is its plan for ``state``.
 
-        If the model rejects the pod at the best end of the range, the precedent has confirmed that end, and
-        other pods may come and go. Otherwise only the unchanged state is evidence: after a change, one
-        further pod has to try.
+        The model may reject the pod even when init containers hold as little as possible. The precedent has
+        confirmed that prediction, so it applies although other pods come and go. Otherwise the precedent is
+        evidence only for an unchanged state: after a change, one further pod has to try.
         """
         if turn.is_certain or now_seconds >= self.until_seconds or not same_shape(pod, self.pod):
             return ""

@@ -1,4 +1,4 @@
-"""Conditions that rule out steering before any search, both in a turn and when guessing."""
+"""Conditions that rule out steering before any search, with or without the binding gate."""
 
 from __future__ import annotations
 
@@ -29,9 +29,11 @@ def node_refusal(node: KubeletModel) -> Refusal | None:
 def shares_refusal(
     node: KubeletModel, requested: Iterable[ResourceName], settings: PlacementSettings
 ) -> Refusal | None:
-    """Refuse to steer a pod with shares that a vendor's plugin chooses: scores do not show a card's load.
+    """Refuse to steer a pod that requests shares of a card, if a vendor's plugin chooses those shares.
 
-    The shares need not be steerable themselves, since the marker or a VF would take them along.
+    A share is one of several devices that stand for the same card, such as a time slice of a GPU. NUMA scores
+    do not show a card's load, so steering could move the pod to a busier card. That holds even if the shares
+    are not steerable themselves, because steering another resource of the pod moves them too.
     """
     own = (node.steerable - settings.vendor_chooses) | settings.numaplace_chooses
     shared = node.shared.intersection(requested) - own

@@ -1,4 +1,8 @@
-"""The device topology that ListAndWatch publishes for a withheld set, and safe transitions between sets."""
+"""The device topology that ListAndWatch publishes for a withheld set, and safe transitions between sets.
+
+A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+"""
 
 from __future__ import annotations
 
@@ -17,18 +21,22 @@ from numaplace.core.topology_manager.merge import ProvidersHints
 from numaplace.core.topology_manager.options import PolicyName
 
 HiddenNodes = Mapping[DeviceId, tuple[int, ...]]
-"""Device id -> the NUMA nodes that it is on and is not published with."""
+"""The true NUMA nodes of each device that is published without topology."""
 
 SPARE_COMBINATIONS = 25_000
-"""The kubelet merges so many combinations of hints in about the time of the rest of an admission."""
+"""The number of hint combinations that the marker may add.
+
+The kubelet merges that many in about the time that the rest of an admission takes.
+"""
 
 
 def published_nodes(device: Device, *, in_use: bool, withheld: int) -> tuple[int, ...]:
     """Return the NUMA nodes that a device is published with.
 
-    A device loses all its NUMA nodes if any is withheld, because one of two would keep the hint. Unhealthy
-    devices keep theirs, which count towards the width that the kubelet prefers. So do devices ``in_use``; a
-    turn passes only those whose NUMA nodes the kubelet has yet to record.
+    A device loses all its NUMA nodes if any of them is withheld, because the kubelet would still derive a
+    hint from the remaining one. Unhealthy devices keep their NUMA nodes, since they count towards the number
+    of NUMA nodes that the kubelet prefers. So do the devices ``in_use``. With the binding gate, the caller
+    passes only those devices in use whose NUMA nodes the kubelet has not recorded yet.
     """
     if in_use or not device.healthy or not withheld & device.mask:
         return device.nodes
@@ -44,7 +52,10 @@ def published_devices(
 
 
 def marker_nodes(withheld: int, topology: NumaTopology) -> tuple[int, ...]:
-    """Return the NUMA nodes of every marker, held or free: none at rest, else all but the withheld ones."""
+    """Return the NUMA nodes with which every marker is published, whether it is allocated or free.
+
+    Markers have no topology while nothing is withheld. Otherwise they are on all other NUMA nodes.
+    """
     return nodes_of(topology.mask & ~withheld) if withheld else ()
 
 
@@ -52,9 +63,10 @@ def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, 
     """Return the NUMA nodes to withhold from the marker so that it does not stall the kubelet; 0 if none do.
 
     Unless its policy is ``single-numa-node``, the kubelet visits every combination of all resources' hints
-    (``HintMerger.Merge``). The marker has a hint for each set of its NUMA nodes; before 1.36, for each set of
-    the machine's that includes one of them. Leaving it only the ``wanted`` one is the last resort, because an
-    unexpected pod would have no other.
+    (``HintMerger.Merge``). The marker has a hint for each subset of its NUMA nodes. Before 1.36, it has one
+    for each subset of the machine's NUMA nodes that includes any of the marker's. If ``withheld`` leaves too
+    many hints, all NUMA nodes but the ``wanted`` one are withheld. That is the last resort, because an
+    unexpected pod would then have no other NUMA node to go to.
     """
     if node.policy is PolicyName.SINGLE_NUMA_NODE:
         return withheld
@@ -68,7 +80,7 @@ def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, 
 
 
 def with_marker(hints: ProvidersHints, withheld: Withheld, topology: NumaTopology) -> ProvidersHints:
-    """Return the hints of a container that requests the marker, which the managers' models do not hold.
+    """Add the marker's hints to a container's hints, because the models of the managers omit the marker.
 
     Hints that are not preferred are omitted: a marker has topology only if a preferred hint wins.
     """
@@ -91,11 +103,13 @@ def looked_at(
     hidden: HiddenNodes,
     nodes: int,
 ) -> Ids:
-    """Return the offered devices that the Topology Manager chose, if ``nodes`` were withheld after it had.
+    """Return the available devices on the NUMA nodes that the Topology Manager has probably chosen.
 
     A device list that withholds the chosen NUMA node may arrive before the kubelet picks devices. The kubelet
     then finds too few there and offers all free ones (``devicesToAllocate``), although CPUs and memory still
-    come from that NUMA node. ``hidden`` has the true NUMA nodes of the devices without topology.
+    come from that NUMA node. ``nodes`` is the mask of the newly withheld NUMA nodes, and ``hidden`` has the
+    true NUMA nodes of the devices without topology. If too few devices are on ``nodes``, all available
+    devices are returned.
     """
     musts = frozenset(must_include)
     chosen = frozenset(id_ for id_ in available if id_ in musts or nodes & mask_of(hidden.get(id_, ())))
@@ -118,8 +132,9 @@ def is_reported(resource: ResourceName, devices: Iterable[Device], allocatable: 
 def first_step(now: Withheld, following: Withheld) -> Withheld:
     """Return the intermediate set that withholds only the NUMA nodes that both sets withhold.
 
-    Lists of several resources do not arrive at the same moment. When this one has been delivered before the
-    following one is sent, no moment shows two resources of a pod on disjoint nodes only.
+    The device lists of several resources do not reach the kubelet at the same moment. If the intermediate set
+    is delivered before the ``following`` one is sent, the kubelet never sees a mix of old and new lists that
+    leaves two resources of a pod without a common NUMA node.
     """
     common = {resource: mask & following.get(resource, 0) for resource, mask in sorted(now.items())}
     return {resource: mask for resource, mask in common.items() if mask}

@@ -1,4 +1,4 @@
-"""Predicts a pod's admission with its steering, on any state of the node, without starting a turn."""
+"""Predicts a pod's admission with steering, on any state of the node, without publishing anything."""
 
 from __future__ import annotations
 
@@ -39,7 +39,8 @@ class Rehearsal:
         plan = partial(plan_turn, self.node, pod=pod, settings=self.settings, should_stop=self.should_stop)
         turn = plan(state, off=self.off)
         if turn.prediction is None and isinstance(state, ManagersState) and state.unseen:
-            # The result depends on what other pods' init containers hold, so the pod is not steered.
-            # As for a rejection, only the certain part of that counts against the pod.
+            # The result depends on what other pods' init containers hold, so the pod would not be steered.
+            # Predict it again with only the resources that they are certain to hold, as is done for a
+            # rejection.
             turn = plan(replace(state, unseen=()), off=Refusal(Reason.UNSEEN))
         return turn.prediction

@@ -1,7 +1,8 @@
 """Says for each reason of not steering whether an operator has to act, and how.
 
 ``doctor`` warns of exactly the reasons that have a remedy here, and ``nodes`` and ``assess`` report the same
-ones. A reason can hold for the whole node, or for the pod of one turn, and some have a remedy for each.
+ones. A reason can hold for the whole node, or for a single pod that the binding gate has announced. Some
+reasons have a remedy for each case.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ REMEDIES: Mapping[Reason, Remedy] = {
     Reason.CONFLICT: NO_ACTION,
     Reason.UNSAFE: NO_ACTION,
     Reason.HEADROOM: NO_ACTION,
-    # These end by themselves. doctor has its own warnings for turns that keep failing.
+    # These are transient. doctor has its own warnings for admissions through the gate that keep failing.
     Reason.UNDER_ADMISSION: NO_ACTION,
     Reason.KUBELET_STARTED: NO_ACTION,
     Reason.OUT_OF_TIME: NO_ACTION,

@@ -1,8 +1,10 @@
 """Searches for a withheld set under which the kubelet puts each request where the strategy prefers.
 
-The search starts with true topology. While the kubelet would put a request elsewhere, it withholds one of
-those NUMA nodes for one of the request's resources, but never where another request needs that resource. Each
-step adds one (resource, NUMA node) pair, which bounds the work. If no pair can be added, no set exists.
+A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
+The search starts with an empty set. While the kubelet would put a request on other NUMA nodes than the
+strategy prefers, the search withholds one of them for one of the request's resources, but never where another
+request needs that resource. Each step adds one (resource, NUMA node) pair, which bounds the work. If no pair
+can be added, no set exists.
 
 No smaller set is missed: the kubelet picks the first mask that all resources prefer, and withholding only
 removes masks. It can, however, make wider masks preferred. If that harms a request, the search tries
@@ -56,9 +58,9 @@ class Outcomes(Protocol):
 class Search:
     """One search for requests that share resources. Each is a single unit of admission (``Request.units``).
 
-    ``forecast`` is for the current state. No request may be harmed in the ``others``, the node's other
-    possible states. The NUMA nodes in ``kept`` keep their true topology. Pairs in ``preferring`` are withheld
-    first, because an unchanged device list need not be sent.
+    ``forecast`` predicts for the current state. ``others`` predict for the node's other possible states, in
+    which no request may be harmed either. The NUMA nodes in ``kept`` keep their true topology. Pairs in
+    ``preferring`` are withheld first, because an unchanged device list need not be sent.
     """
 
     def __init__(
@@ -85,7 +87,8 @@ class Search:
             )
             for unit in units
         }
-        # The marker comes last: it adds hints, which the kubelet combines with all others.
+        # The marker (the placeholder device, see ``core.steering``) comes last: it adds hints, which the
+        # kubelet combines with all others.
         self._resources = sorted(set().union(*self._steered.values()), key=lambda one: (one == MARKER, one))
         self._wanted = {unit: forecast.wanted(unit) for unit in units}
         self._open = dict.fromkeys(self._resources, 0)
@@ -100,7 +103,11 @@ class Search:
         return frozenset(self._resources)
 
     def run(self, *, rivals: int = 0) -> Withheld | Refusal:
-        """Search. For a single request, ``rivals`` may name the NUMA nodes that win over the wanted one."""
+        """Return the withheld set, or the reason why there is none.
+
+        For a single request, ``rivals`` may name the NUMA nodes that the kubelet would pick before the wanted
+        one.
+        """
         if all(self._follows(unit, NOTHING_WITHHELD) for unit in self._units):
             return self._refusal(Reason.NOTHING_TO_GAIN)
         if (direct := self._without(rivals)) is not None:
@@ -117,7 +124,10 @@ class Search:
         return self._too_tight(found) or found
 
     def _without(self, rivals: int) -> Withheld | None:
-        """Withhold all rivals at once, if that gives the result of the search. It saves most predictions."""
+        """Return the set that withholds all ``rivals`` at once, if the full search would find the same set.
+
+        This shortcut saves most predictions.
+        """
         resource = self._resources[0] if rivals and self._resources else None
         if resource is None or rivals & ~self._spare(resource):
             return None
@@ -142,7 +152,10 @@ class Search:
             withheld[pair[0]] = withheld.get(pair[0], 0) | pair[1]
 
     def _pair_against(self, unit: Request, taken: int, withheld: Withheld) -> Pair | None:
-        """Return a pair that takes ``taken`` from the request: preferred, or of what most of them need."""
+        """Return a pair to withhold, so that the request no longer gets the NUMA nodes ``taken``.
+
+        Pairs in ``preferring`` come first, and then the resources that most requests use.
+        """
         found = [
             (resource, taken & self._spare(resource) & ~withheld.get(resource, 0))
             for resource in sorted(
@@ -157,6 +170,7 @@ class Search:
         return None
 
     def _spare(self, resource: ResourceName) -> int:
+        """Return the NUMA nodes that may be withheld: they have free devices, and no request needs them."""
         free = self._forecast.preferred.free_nodes(resource)
         return free & ~self._open[resource] & ~self._kept.get(resource, 0)
 
@@ -217,7 +231,10 @@ class Search:
         return free >= dict(unit.memory).get(MEMORY, 0) + headroom.memory_bytes
 
     def _conflict(self, unit: Request, taken: int) -> Refusal:
-        """Name the request that should have what this one would get, or the admission in progress."""
+        """Explain why the request cannot be kept off the NUMA nodes ``taken``.
+
+        Either an admission in progress needs them, or the strategy prefers them for another request.
+        """
         steered = self._steered[unit]
         if any(taken & self._kept.get(resource, 0) & ~self._open[resource] for resource in steered):
             return self._refusal(Reason.UNDER_ADMISSION, request=unit)

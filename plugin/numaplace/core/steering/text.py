@@ -150,7 +150,8 @@ _IN_A_TURN: Mapping[Reason, str] = {
     Reason.STATE_UNKNOWN: "the node's state is not known",
     Reason.HELD_OFF: "a pod was rejected while topology was withheld",
 }
-"""Clauses for the pod's owner. They name no other pod."""
+"""The clauses for a pod that the binding gate has announced. Its owner reads them, so they name no other pod.
+"""
 
 
 def _for(refusal: Refusal) -> str:

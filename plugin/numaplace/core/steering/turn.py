@@ -1,8 +1,15 @@
 """Plans a turn: predicts whether the kubelet admits a known pod, and chooses the topology to withhold for it.
 
+A *turn* is the admission of one pod that the binding gate has announced. To *withhold* a NUMA node is to
+publish its free devices without topology, so that the kubelet picks another NUMA node.
+
 The pod is admitted in the model of the kubelet. At each decision of the Topology Manager, ``Search`` finds
 the NUMA nodes to withhold for that request. The plan is used only if the whole pod is no worse off than with
-true topology, and fits as planned whatever init containers hold. A rejection must hold if they hold nothing.
+true topology, and if it fits as planned whatever the init containers of other pods still hold. A rejection is
+predicted only if it would also happen when they hold nothing.
+
+In this module, ``stock`` is the result of the unsteered kubelet, and ``wanted`` the result that the strategy
+prefers.
 """
 
 from __future__ import annotations
@@ -50,9 +57,10 @@ Grant = tuple[ResourceName, int]
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """The topology for one decision of the Topology Manager: for ``container``, or for the pod (empty).
+    """The topology to publish for one decision of the Topology Manager.
 
-    The next step is due after the Allocate calls ``grants``.
+    ``container`` is empty if the decision is for the whole pod. The next step is due once the kubelet has
+    made the Allocate calls in ``grants``.
     """
 
     container: str
@@ -67,8 +75,8 @@ class Turn:
 
     ``prediction`` is ``None`` if the pod could not be predicted. ``refusal`` says why nothing is withheld;
     for a pod without a steerable resource, its mask is where the strategy would put the pod instead.
-    ``after`` is the managers' state with the pod, if the model knows it exactly. ``harmed_by_stale``: the
-    pod may be worse off if it meets the topology that is withheld for earlier pods.
+    ``after`` is the managers' state with the pod, if the model knows it exactly. ``harmed_by_stale`` is true
+    if the pod may be worse off when it is admitted while topology is still withheld for earlier pods.
     """
 
     prediction: PodPrediction | None = None
@@ -110,10 +118,11 @@ def plan_turn(
     stale: Withheld = NOTHING_WITHHELD,
     should_stop: Callable[[], bool] = lambda: False,
 ) -> Turn:
-    """Return the verdict and the steps. With ``off``, the reason not to steer, there is only a verdict.
+    """Predict the pod's admission, and plan the steps that steer it.
 
-    ``stale`` is withheld for earlier pods. ``should_stop`` is called before each merge of hints. Once
-    it returns true, the plan is abandoned, and the pod is neither steered nor rejected.
+    ``off`` is a reason not to steer: if it is given, the admission is only predicted. ``stale`` is the
+    topology that is still withheld for earlier pods. ``should_stop`` is called before each merge of hints.
+    Once it returns true, the plan is abandoned, and the pod is neither steered nor rejected.
     """
     refusal = off or node_refusal(node)
     if node.policy is None or node.cpu is None or node.memory is None:
@@ -187,7 +196,7 @@ class _Planning:
         if not aligns or self._holds(stock):
             return Turn(stock, steps, refusal, after=state_after(node, state, alone, pod, stock))
         if stock.admitted:
-            # The kubelet may take other NUMA nodes.
+            # Depending on what init containers hold, the kubelet may choose other NUMA nodes.
             unsure = refusal.reason is Reason.NOTHING_TO_GAIN
             return Turn(refusal=Refusal(Reason.UNSEEN, mask=Turn(stock).mask) if unsure else refusal)
         # Earlier containers may be placed elsewhere, and leave room for the one that is rejected.
@@ -315,7 +324,8 @@ class _SteeredAdmission:
         if wanted.admitted and not wanted.preferred and wanted != forecast.outcome(unit, NOTHING_WITHHELD):
             return Refusal(Reason.UNSAFE, request=unit, harm=Harm.NOT_PREFERRED)
         if width(wanted.mask or 0) > 1:
-            # Markers with topology prefer one NUMA node, and the kubelet needs all resources to agree.
+            # A marker with topology prefers a single NUMA node, and the kubelet needs all resources to agree.
+            # So the marker cannot steer a request that needs several NUMA nodes.
             node = replace(node, steerable=node.steerable - {MARKER})
         headroom = self._planning.settings.headroom
         return Search(node, [unit], forecast=forecast, others=(), kept={}, headroom=headroom).run(
@@ -359,7 +369,10 @@ class _UnitOutcomes:
 
 
 def _rivals(stock: PolicyResult, wanted: PolicyResult, node: KubeletModel) -> int:
-    """Return the NUMA nodes that the kubelet picks before the wanted one; 0 unless it goes by id alone."""
+    """Return the NUMA nodes that the kubelet would pick before the wanted one.
+
+    The result is 0 unless the kubelet simply picks the single NUMA node with the lowest id.
+    """
     mask = wanted.hint.mask or 0
     if width(mask) != 1 or node.options.prefer_closest:
         return 0
