@@ -1,4 +1,4 @@
-"""The node's state and clients, as steering uses them."""
+"""The node's state and clients, as steering uses them. ``core.steering`` defines the terms."""
 
 from __future__ import annotations
 
@@ -48,16 +48,18 @@ class Pods(Protocol):
 
     @property
     def announced(self) -> Specs:
-        """Those that the API server has announced: the kubelet may not know them yet."""
+        """The specs from the API server. The kubelet may not know these pods yet."""
 
     @property
     def watching(self) -> bool:
-        """Whether the API server reports what becomes of them, short breaks aside."""
+        """Whether a watch on the API server reports changes of the pods, apart from short interruptions."""
 
 
 @dataclass(frozen=True, slots=True)
 class SteeringContext:
-    """``resources`` returns the served resources. ``pods`` is ``None`` if no source of pod specs exists.
+    """The dependencies that all parts of steering share.
+
+    ``resources`` returns the served resources. ``pods`` is ``None`` if no source of pod specs exists.
 
     ``rejection`` returns why a strict ``placement.policy`` would reject a pod now, or an empty text.
     ``may_be_bound`` asks the API server about a pod that the gate has announced; it raises ``PeerError``.
@@ -100,10 +102,13 @@ class SteeringContext:
         return self.state.snapshot()
 
     def in_use(self, resource: ResourceName) -> frozenset[DeviceId]:
-        """Return the ids in use; nothing is withheld before that is known."""
+        """Return the ids in use. The set is empty while they are unknown, when nothing is withheld anyway."""
         return self.state.in_use(resource) or frozenset()
 
     def recorded(self, resource: ResourceName) -> frozenset[DeviceId]:
-        """Return the listed ids, unless granted anew. The kubelet has recorded their NUMA nodes."""
+        """Return the devices whose NUMA nodes the kubelet has recorded for a container.
+
+        These are the devices in its List, except those that a recent Allocate call has assigned again.
+        """
         listed, granted = self.state.listed.devices.held, self.state.ledger.in_flight()
         return listed.get(resource, NO_IDS) - granted.get(resource, NO_IDS)

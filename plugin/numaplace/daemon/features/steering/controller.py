@@ -1,9 +1,11 @@
 """Runs the steering mode that the configuration selects, and publishes true topology whenever in doubt.
 
-True topology is always safe, because the kubelet has it without numaplace. So it is the response to every
-error, timeout and unknown state, to a kubelet that has just started, and to a pod that was rejected while
-topology was withheld (the circuit breaker). An Allocate call never fails because of steering, and is delayed
-by ``deadline_seconds`` at most, besides waits for a CPU.
+Steering *withholds* topology: it publishes some free devices without their NUMA nodes (``core.steering``).
+The *true topology*, with nothing withheld, is always safe, because the kubelet has it without numaplace. So
+it is the response to every error, timeout and unknown state, to a kubelet that has just started, and to a pod
+that was rejected while topology was withheld (the circuit breaker). An Allocate call never fails because of
+steering, and is delayed by ``deadline_seconds`` at most, not counting time in which the daemon waits for a
+CPU.
 
 No list is sent when the daemon exits: the kubelet then marks all devices unhealthy, and the next daemon
 starts with true topology.
@@ -66,7 +68,7 @@ class SteeringController:
 
     def _new_mode(self) -> Mode:
         if self.settings.gate:
-            # A daemon without the gate starts sooner, and takes less memory.
+            # Imported here, so that a daemon without the gate starts sooner and takes less memory.
             from numaplace.daemon.features.steering.turns.turns import Turns
 
             mode: Mode = Turns(self)
@@ -107,8 +109,9 @@ class SteeringController:
     def lost_alignment(self, resource: ResourceName) -> bool:
         """Return whether topology was withheld after the kubelet had chosen a container's NUMA nodes.
 
-        The sign is an offer that mixes devices with and without topology, unless the policy admits unaligned
-        containers. True topology is published then.
+        The caller has found that the kubelet offers devices both with and without topology. That is normal
+        under a policy that admits unaligned containers. Under any other policy it is a failure, and true
+        topology is published.
         """
         if not self.probe.model.refuses:
             return False
@@ -157,9 +160,10 @@ class SteeringController:
     async def deliver_next(
         self, resource: ResourceName, ids: Collection[DeviceId], *, since_seconds: float
     ) -> None:
-        """Note a grant, and deliver the topology for the next admission; raises nothing.
+        """Note an Allocate call, and deliver the topology for the next admission. Failures are only reported.
 
-        The grant is in the node's state. A List sent after ``since_seconds`` shows the pod under admission.
+        The node's state must already include the devices. A PodResources List that was requested after
+        ``since_seconds`` shows the pod under admission.
         """
         settings, granted = self.settings, (resource, frozenset(ids))
         try:
@@ -214,12 +218,15 @@ class SteeringController:
             self.mode.close()
 
     def start(self) -> None:
-        """Follow Allocates from now on; ``look`` must be called at rest."""
+        """Start to steer in Allocate calls. Between admissions, the caller has to call ``look``."""
         self._running = True
         self.suspension.begin()
 
     async def look(self) -> None:
-        """Decide, if it is time. Inputs are read first, so that all are of one moment."""
+        """Make a decision between admissions, if one is due.
+
+        All inputs are read before deciding, so that they describe the same moment.
+        """
         await self.probe.read()
         if self.mode.busy and self.suspension.why(self.settings) is None:
             return
@@ -228,7 +235,7 @@ class SteeringController:
             await self.suspension.read()
         settings = self.settings
         if settings.gate or not settings.on:
-            # A verdict depends on the health of other plugins' devices, even while steering is off.
+            # The gate's verdicts depend on the health of other plugins' devices, even while steering is off.
             self.context.lists.follow_allocatable(on=settings.gate)
         if not settings.on:
             self.publish_true_topology(Decided(SteeringDecision()), log=False)

@@ -9,6 +9,7 @@ from numaplace.core.steering.decision import WithoutSteering
 from numaplace.util.recent import Recent
 
 Granted = tuple[ResourceName, frozenset[DeviceId]]
+"""The resource and the devices of one Allocate call."""
 
 SteeredGrants = partial(Recent[Granted, WithoutSteering | None], limit=512)
-"""The latest grants that were made while topology of their resource was withheld."""
+"""The results for the latest Allocate calls during which the resource's topology was withheld."""

@@ -27,8 +27,9 @@ from numaplace.daemon.features.steering.status import SteeringStatus
 class SteeringView:
     """The inputs of the response. Immutable, so that a thread can render it.
 
-    ``hidden`` has the devices whose topology is withheld from the kubelet now. Without a ``status``,
-    the ``gate`` still denies pods. ``node`` is ``None`` before the kubelet's first List.
+    ``hidden`` has the devices that are published without their topology now. ``status`` is ``None`` if
+    steering is off; the ``gate`` still denies pods then. ``node`` is ``None`` before the kubelet's first
+    List.
     """
 
     mode: SteeringMode
@@ -39,7 +40,7 @@ class SteeringView:
 
 
 def hidden_nodes(devices: Iterable[Device], published: Iterable[Device]) -> HiddenNodes:
-    """Return the nodes of the devices that are published with fewer than they have."""
+    """Return the true NUMA nodes of the devices that are published without them."""
     shown = {device.id: device.nodes for device in published}
     hidden = {device.id: device.nodes for device in devices if shown.get(device.id) != device.nodes}
     return {id_: hidden[id_] for id_ in sorted(hidden, key=natural_key) if id_ in shown}

@@ -1,4 +1,8 @@
-"""The interface between the steering controller and its two modes, ``Turns`` and ``Guessing``."""
+"""The interface between the steering controller and its two modes, ``Turns`` and ``Guessing``.
+
+With the binding gate, ``Turns`` steers each announced pod. Without it, ``Guessing`` has to suit every pod
+that may arrive. Both *withhold* topology: they publish some free devices without their NUMA nodes.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +104,7 @@ class Mode(ABC):
 
     @property
     def awaited_pods_bound(self) -> bool:
-        """Whether ``pods_changed`` would end a wait, so that it must not be paced."""
+        """Whether all awaited pods are bound, so that ``pods_changed`` must be called without delay."""
         return False
 
     def preference_requested(self, resource: ResourceName) -> bool:
@@ -108,10 +112,10 @@ class Mode(ABC):
         return True
 
     def preferred(self, granted: Granted) -> None:  # noqa: B027 - optional
-        """Note the response to GetPreferredAllocation, before it leaves."""
+        """Note the response to GetPreferredAllocation, before it is sent."""
 
     async def before_grant(self, granted: Granted) -> None:  # noqa: B027 - optional
-        """Delay an Allocate call, for a part of its deadline, if that gains the next pod a plan."""
+        """Delay an Allocate call for a part of its deadline, if that gives time to plan for the next pod."""
 
     def pod_rejected(self, pod: Pod) -> None:  # noqa: B027 - optional
         """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""

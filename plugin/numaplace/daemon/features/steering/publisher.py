@@ -1,13 +1,15 @@
 """Publishes a withheld set on all resources, and confirms that the kubelet has applied it.
 
-A list that ListAndWatch has sent is not yet in use. The kubelet applies a resource's lists in order, and
-writes a checkpoint after each (``genericDeviceUpdateCallback``). After several lists in a short time it can
-be behind, so the publisher then calls GetAllocatableResources, which shows the topology that the kubelet has.
+A *withheld set* names the NUMA nodes whose free devices are published without topology. A device list that
+ListAndWatch has sent is not yet in use. The kubelet applies a resource's lists in order, and writes a
+checkpoint after each (``genericDeviceUpdateCallback``). After several lists in a short time it can be behind,
+so the publisher then calls GetAllocatableResources, which shows the topology that the kubelet has.
 
-That call would add a third to each admission of a burst. From GetPreferredAllocation until the response to
-Allocate, only a device list makes the kubelet write a checkpoint, so a new checkpoint is the receipt for a
-single list. Another plugin's list in the same milliseconds gives an early receipt; a pod that is misplaced by
-that ends the burst's plans.
+That call would make each admission of a burst a third slower, so a single list is confirmed more cheaply.
+From GetPreferredAllocation until the response to Allocate, only a device list makes the kubelet write a
+checkpoint. A new checkpoint in that time is therefore the *receipt* for the list. If another plugin sends a
+list in the same milliseconds, the receipt comes too early. Should that misplace a pod, the remaining plans of
+the burst are dropped.
 """
 
 from __future__ import annotations
@@ -53,7 +55,7 @@ class Publisher:
         self.withheld: Withheld = NOTHING_WITHHELD
 
     def expose_all(self) -> None:
-        """Withhold nothing, at once; the lists are on their way when this returns, not yet delivered."""
+        """Publish true topology at once. This does not wait until the kubelet has the device lists."""
         self._changes += 1
         self._publish(NOTHING_WITHHELD)
 
@@ -67,15 +69,15 @@ class Publisher:
         freed_too: bool = True,
         least_seconds: float = 0.0,
     ) -> bool:
-        """Change to another set; False if the kubelet has not taken over a list in time.
+        """Publish another withheld set. Return ``False`` if the kubelet does not apply a device list in time.
 
-        It has ``least_seconds`` for each, or more: at rest no admission waits for that.
+        ``least_seconds`` raises the timeout for each list. It is used between admissions, when no pod waits.
 
-        Not ``freed_too``: devices that have become free since the last list show their topology still, for a
-        container that has been given their NUMA node may be about to get them.
+        If ``freed_too`` is false, devices that have become free since the last list keep their topology,
+        because a container that was placed on their NUMA node may be about to get them.
 
-        If several resources change, what becomes exposed goes first; the rest follows when the kubelet has
-        taken that over. One list changes all of one resource at once.
+        If several resources change, the NUMA nodes that are no longer withheld are published first. The newly
+        withheld ones follow once the kubelet has applied that. A single resource needs only one list.
         """
         self._changes += 1
         mine = self._changes
@@ -95,7 +97,10 @@ class Publisher:
         return await self._arrived(least_seconds, ask_anyway=False) or mine != self._changes
 
     async def switch(self, following: Withheld, seconds: float, *, in_allocate: bool = False) -> bool:
-        """Change all resources at once, between two decisions; False if the kubelet does not confirm it."""
+        """Change all resources at once, between two decisions of the Topology Manager.
+
+        Return ``False`` if the kubelet does not confirm the change.
+        """
         if following == self.withheld and not self._recent():
             return True
         self.send(following, chosen={}, in_call=in_allocate)
@@ -111,18 +116,23 @@ class Publisher:
     def send(
         self, following: Withheld, *, chosen: Mapping[ResourceName, frozenset[DeviceId]], in_call: bool
     ) -> None:
-        """Begin a ``switch``. The ``chosen`` devices keep their topology. ``in_call``: the kubelet waits."""
+        """Send the device lists of a ``switch``, without waiting for the kubelet to apply them.
+
+        The ``chosen`` devices keep their topology. ``in_call`` is true while the kubelet waits for the
+        response to a call.
+        """
         self._changes += 1
         self._used, earlier = dict(chosen), self._recent()
-        # Any pod may end during the turn, and its devices would draw the planned pod to a withheld NUMA node.
-        # A restarted kubelet needs their topology, which returns when its predecessor's stream ends.
+        # Devices that running pods hold lose their topology too. Any pod may end during the planned
+        # admission, and its devices would then draw the planned pod to a withheld NUMA node. A restarted
+        # kubelet needs their topology, which is restored when the old kubelet's stream ends.
         self._publish(following, recorded_too=True)
         sent, next_checkpoint = self._recent(), self._context.next_checkpoint
         if in_call and not earlier and len(sent) == 1 and next_checkpoint is not None:
             self._receipts = {sent[0]: next_checkpoint()}
 
     async def settled(self, seconds: float) -> None:
-        """If nothing is withheld, wait at most so long until the kubelet has true topology."""
+        """If nothing is withheld, wait up to ``seconds`` until the kubelet has true topology."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds), self._settling:
                 if not self.withheld:
@@ -148,15 +158,17 @@ class Publisher:
                 self.devices_changed()
 
     async def _arrived(self, least_seconds: float, *, ask_anyway: bool, sent: Collection[float] = ()) -> bool:
-        """Return once the kubelet has all lists, as far as that has to be asked; False if it does not.
+        """Wait until the kubelet has all device lists. Return ``False`` after a timeout.
 
-        Lists that are recent now, and those of the times ``sent``, stay recent during this call: a starved
-        daemon writes a list long after it has published it.
+        A single recent list only has to be written, unless ``ask_anyway`` is set. Otherwise
+        GetAllocatableResources must show the new topology. Lists that are recent now, and those sent at the
+        times ``sent``, count as recent throughout this call, because a daemon that is short of CPU writes a
+        list long after it has published it.
         """
         resources, recent = tuple(self._context.resources().values()), sent or self._recent()
         seconds = max(self._times.delivery_seconds, least_seconds)
         with Stopwatch() as waited:
-            # The lists leave at the same time, so waiting for each in turn takes no longer.
+            # The lists are sent concurrently, so waiting for one after another takes no longer.
             for one in resources:
                 if not await one.delivered(seconds - waited.seconds):
                     return False
@@ -165,7 +177,7 @@ class Publisher:
             return True
         seconds = max(self._times.confirm_seconds, least_seconds)
         with suppress(PeerError), Stopwatch() as waited:
-            # The calls are paced where they are made.
+            # The poller limits the rate of these calls, so this loop needs no pause.
             while (left := seconds - waited.seconds) > 0:
                 allocatable = await self._context.lists.live_allocatable(timeout_seconds=left)
                 if all(one.shown_by(allocatable) for one in resources):

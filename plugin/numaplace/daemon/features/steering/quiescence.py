@@ -11,7 +11,7 @@ from numaplace.util.errors import PeerError
 
 
 class Quiescence:
-    """Requests two Lists after a burst. After that, the poller's own Lists are enough."""
+    """Requests two Lists after a burst of admissions. After that, the poller's own Lists are enough."""
 
     def __init__(self, context: SteeringContext) -> None:
         self._context = context
@@ -21,7 +21,7 @@ class Quiescence:
         self._expected_at: float | None = None
 
     def expect(self) -> None:
-        """Note that a pod is coming for which the kubelet may not call us first: List shows it soon."""
+        """Schedule a List soon, because a pod is arriving that the kubelet may admit without calling us."""
         if self._expected_at is None:
             self._expected_at = self._clock() + self._times.expected_seconds
 

@@ -1,4 +1,7 @@
-"""Steering's log lines and metrics. The log has each change of the reasons, not each withheld set."""
+"""Steering's log lines and metrics. ``core.steering`` defines the terms.
+
+A line is logged when the reasons for not steering change, and not for each new decision.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ COME_AND_GO = frozenset(
         Reason.UNDER_ADMISSION,
     }
 )
-"""Reasons that follow from what pods hold just now: metrics and ``/steering`` show them."""
+"""Reasons that change with the pods' allocations. Only the metrics and ``/steering`` show them."""
 
 
 class Passing(StrEnum):
@@ -45,7 +48,7 @@ _OF_A_MOMENT = frozenset({Reason.STATE_UNKNOWN, Reason.KUBELET_STARTED})
 
 
 class SteeringReport:
-    """Logs each thing once, and counts it each time."""
+    """Counts each event in the metrics, but does not log repetitions."""
 
     def __init__(self, log: EventLog, metrics: SteeringMetrics) -> None:
         self.log = log

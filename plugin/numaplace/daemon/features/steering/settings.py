@@ -10,17 +10,17 @@ from numaplace.core.placement.settings import PlacementSettings
 
 LEAST_STALE_SECONDS = 30.0
 STALE_POLLS = 3
-"""As many Lists in a row may fail before nothing is withheld."""
+"""Steering stops when so many PodResources polls in a row have failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """``on``: whether to steer at all. ``choice`` has the strategies and the declared requests.
+    """Steering is enabled if ``on`` is true. ``choice`` has the strategies and the declared requests.
 
-    ``kubelet_versions`` are minor versions to steer on besides the tested ones.
-    ``deadline_seconds`` bounds what steering adds to one Allocate. Nothing is withheld by a List older than
-    ``stale_seconds``. With the ``gate``, topology is withheld in turns only. Without ``live_list``, Allocate
-    requests no List and publishes all topology.
+    ``kubelet_versions`` are minor versions to steer on besides the tested ones. ``deadline_seconds`` bounds
+    the time that steering adds to one Allocate call. Steering stops while the latest PodResources List is
+    older than ``stale_seconds``. With the binding ``gate``, topology is withheld only while an announced pod
+    is being admitted. Without ``live_list``, Allocate requests no List and publishes all topology.
     """
 
     on: bool

@@ -1,11 +1,11 @@
 """Suspends steering after a kubelet restart, a stale List, or a rejection that steering may have caused.
 
 A restarted kubelet admits its running pods again, and computes their hints from the published topology of the
-devices that they hold (``GetTopologyHints``). List shows a pod only once the kubelet has received it from the
-API server, which can take long. Until then its devices look free, and withholding their topology would get
-the running pod rejected. So steering waits until List shows every device in the kubelet's checkpoint, or, if
-that cannot be read, every device that was listed or granted before the restart. The pods that have ended
-according to the API server are not waited for.
+devices that they hold (``GetTopologyHints``). PodResources' List shows a pod only once the kubelet has
+received it from the API server, which can take long. Until then its devices look free, and publishing them
+without topology, as steering does, would get the running pod rejected. So steering waits until List shows
+every device in the kubelet's checkpoint, or, if that cannot be read, every device that was in use before the
+restart. It does not wait for pods that have ended according to the API server.
 """
 
 from __future__ import annotations
@@ -36,14 +36,15 @@ class WrittenDown(Protocol):
     def containers(self) -> WrittenDevices | None: ...
 
     async def refresh(self) -> bool:
-        """Return whether they may have changed; ``TimeoutError``: they could not be read in time."""
+        """Read the checkpoint, and return whether it may have changed. Raises ``TimeoutError``."""
 
 
 @dataclass(slots=True)
 class BreakerBox:
     """The circuit breaker: it opens when a pod is rejected while topology is withheld.
 
-    It outlives a node, so a reload does not close it. ``pod`` is the last rejected pod.
+    A configuration reload keeps this object, and so does not close the breaker. ``pod`` is the last rejected
+    pod.
     """
 
     trips: int = 0
@@ -128,7 +129,7 @@ class Suspension:
             self._context.node.written(self._checkpoint.devices, since=before)
 
     def update(self, settings: Settings) -> Decided | None:
-        """End the suspension after a kubelet's start, if it is over; return ``why``."""
+        """End the suspension after a kubelet's start if that is safe now, and return the same as ``why``."""
         off = self.off(settings)
         if off is not None:
             return off
@@ -140,14 +141,16 @@ class Suspension:
         return self._for_now(settings)
 
     def why(self, settings: Settings) -> Decided | None:
+        """Return the lasting or transient reason why steering is suspended, or ``None``."""
         return self.off(settings) or self._for_now(settings)
 
     def off(self, settings: Settings) -> Decided | None:
+        """Return why steering is impossible with this kubelet and these settings, or ``None``."""
         if self._probe.known == NOT_ASKED:
-            # Another kubelet has started while the one before it was asked: that says nothing of this node.
+            # The running kubelet's configuration has not been read yet, for example after a restart.
             return refused(Reason.KUBELET_STARTED)
         if self._context.state.observation is None:
-            # What the kubelet hands out is a part of what is to be known of it.
+            # The model of the kubelet also needs the allocatable resources from PodResources.
             return refused(Reason.STATE_UNKNOWN, Passing.NO_LIST)
         return self._mode_off() or self.untested(settings)
 
@@ -191,6 +194,7 @@ class Suspension:
         return refused(Reason.KUBELET_STARTED, what)
 
     def times(self, settings: Settings) -> Iterator[float]:
+        """Yield the times at which the suspension may change without any other event."""
         seen = self._context.state.observation
         if seen is not None:
             yield seen.taken_at_seconds + settings.stale_seconds

@@ -9,30 +9,41 @@ from numaplace.core.state.stability import QUIET_SECONDS
 
 @dataclass(frozen=True, slots=True)
 class Times:
-    """Tests shorten them.
+    """The durations, in seconds. Tests shorten them.
 
-    Admissions: nothing is under admission ``quiet_seconds`` after the last call. A List is requested
-    ``after_activity_seconds`` after an Allocate (the container has its CPUs and memory by then),
-    ``expected_seconds`` after the API server has announced a pod (it is admitted within milliseconds), not
-    twice within ``between_lists_seconds``, and again ``list_retry_seconds`` after a failure.
+    Admissions:
 
-    Lists: ``delivery_seconds`` is the limit for writing a device list (some hundred devices take one or two
-    milliseconds), ``confirm_seconds`` that for the kubelet to show it. Both are ``at_rest_seconds``
-    while no admission waits: a busy machine may take that long. The kubelet is asked for a list that its
-    checkpoint has not confirmed within ``receipt_seconds``. Lists of the last ``recent_seconds`` count as
-    recent: much longer than the kubelet needs for one. A set that was not delivered is tried again after
-    ``set_retry_seconds``. ``blame_seconds`` after its end, a withheld set may still be the reason of a
-    refusal that the API server reports.
+    - No pod counts as under admission ``quiet_seconds`` after the kubelet's last call.
+    - A PodResources List is requested ``after_activity_seconds`` after an Allocate call, when the container
+      has its CPUs and memory. Another follows ``expected_seconds`` after the API server has announced a pod,
+      which the kubelet admits within milliseconds.
+    - Lists are at least ``between_lists_seconds`` apart, and ``list_retry_seconds`` after a failure.
 
-    The kubelet: after a start, its checkpoint is waited for until ``restart_seconds``: devices of a pod that
-    was deleted while the kubelet was down are never in use again. Bindings wait for steering only in the
-    first ``start_seconds`` of the kubelet or the daemon.
+    Device lists:
 
-    Turns: a pod is overdue if it is not bound ``arrival_seconds`` after it was allowed (``admission_seconds``
-    while other pods are admitted), or if the kubelet then makes no progress for ``admission_seconds``. Lists
-    follow each other after ``least_pause_seconds`` once all admissions may be complete, and after
-    ``slow_poll_seconds`` before. A plan is abandoned after ``plan_seconds``. The last planned Allocate waits
-    ``hold_seconds`` for the bindings of busy pods.
+    - ``delivery_seconds`` is the timeout for writing a list; some hundred devices take one or two
+      milliseconds. ``confirm_seconds`` is the timeout for the kubelet to show it. While no admission waits,
+      both are ``at_rest_seconds``, because a busy machine may take that long.
+    - If no new checkpoint confirms a list within ``receipt_seconds``, GetAllocatableResources is called.
+    - A list may still be unapplied for ``recent_seconds``, which is much longer than the kubelet needs.
+    - A failed delivery is retried after ``set_retry_seconds``.
+    - A rejection that the API server reports is blamed on steering for up to ``blame_seconds`` after true
+      topology has returned.
+
+    Starts:
+
+    - After the kubelet's start, steering waits at most ``restart_seconds`` until List shows the devices in
+      the checkpoint. It never will for a pod that was deleted while the kubelet was down.
+    - Bindings wait for steering only in the first ``start_seconds`` of the kubelet or the daemon.
+
+    Pods that the binding gate has announced:
+
+    - A pod is overdue if it is not bound ``arrival_seconds`` after it was allowed (``admission_seconds``
+      while other pods are admitted), or if the kubelet then makes no progress for ``admission_seconds``.
+    - List is polled every ``slow_poll_seconds``, and every ``least_pause_seconds`` once all admissions may be
+      complete.
+    - Planning is abandoned after ``plan_seconds``.
+    - The last planned Allocate call waits up to ``hold_seconds`` if that lets further pods be planned.
     """
 
     quiet_seconds: float = QUIET_SECONDS

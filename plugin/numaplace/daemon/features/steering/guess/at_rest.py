@@ -1,4 +1,4 @@
-"""Computes the withheld set between admissions."""
+"""Computes the withheld set "at rest", that is, between admissions. ``core.steering`` defines the terms."""
 
 from __future__ import annotations
 
@@ -21,8 +21,9 @@ from numaplace.daemon.features.steering.settings import Settings
 class AtRest:
     """The inputs of a decision between admissions. Equal inputs need no new decision.
 
-    ``quiet`` means that no pod has been under admission for a while, and ``proved`` that none can be.
-    ``known`` are the pods with specs, and ``coming`` those of them that the kubelet may admit at any moment.
+    ``quiet`` means that no pod has been under admission for a while, and ``proved`` that no pod can be under
+    admission now. ``known`` are the pods with specs, and ``coming`` those of them that the kubelet may admit
+    at any moment.
     """
 
     version: int
@@ -71,5 +72,8 @@ class AtRest:
         return found
 
     def may_follow(self, now: Withheld, following: Withheld) -> bool:
-        """Return whether the set in force may be changed: anything newly withheld needs the proof."""
+        """Return whether the published set may change from ``now`` to ``following``.
+
+        Withholding less only needs a ``quiet`` node. Withholding anything new needs ``proved``.
+        """
         return self.proved or (self.quiet and first_step(now, following) == following)

@@ -1,7 +1,10 @@
-"""Keeps a withheld set published that suits every request that may arrive next.
+"""Steers without knowing the next pod, by publishing topology that suits every request that may arrive.
+
+The *withheld set* names the NUMA nodes whose free devices are published without topology.
 
 - **In Allocate** the set for the next admission is computed and sent before the response, because the kubelet
-  admits the next pod right after it. That needs a List that was sent after the kubelet's call.
+  admits the next pod right after it. That needs a PodResources List that was requested after the kubelet's
+  call.
 - **At rest**, when a List shows that no pod is under admission, the set follows other changes: pods without
   our devices, deleted pods, and unhealthy devices.
 - In between, nothing new is withheld. If the published set is no longer safe, true topology replaces it.
@@ -58,7 +61,7 @@ class Guessing(Mode):
     def off(self) -> Decided | None:
         model, settings = basis = self._controller.probe.model, self._controller.settings
         if self._off is None or self._off[0] != basis:
-            # Each Allocate asks several times.
+            # The result is cached, because each Allocate call needs it several times.
             decision = choose(model, NOT_KNOWN, (), settings=settings.choice)
             lasting = any(refusal.reason is not Reason.STATE_UNKNOWN for refusal in decision.refusals)
             self._off = basis, Decided(decision) if lasting else None
@@ -107,7 +110,7 @@ class Guessing(Mode):
         if not ready:
             return
         try:
-            # Logged at rest only: after a grant it changes again within moments.
+            # Log only between admissions: after an Allocate call, the decision changes again within moments.
             context.report.in_force(decided.decision)
             await self._put(
                 decided, model, requests, freed_too=seen.proved, least_seconds=context.times.at_rest_seconds
@@ -143,7 +146,7 @@ class Guessing(Mode):
             decided.decision.withheld, freed_too=freed_too, least_seconds=least_seconds
         )
         if self._decided is not decided:
-            return  # Another decision has come meanwhile, a failure perhaps.
+            return  # A later decision, or a failure, has replaced this one.
         if not taken:
             raise NoSetError(SteeringFailure.UNDELIVERED, UNDELIVERED)
         self._retry_at = self._context.clock()

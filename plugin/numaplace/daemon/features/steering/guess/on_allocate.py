@@ -1,4 +1,8 @@
-"""Computes the withheld set for the next admission while the kubelet waits for Allocate's response."""
+"""Computes the withheld set for the next admission while the kubelet waits for Allocate's response.
+
+The *withheld set* names the NUMA nodes whose free devices are published without topology. A *grant* is the
+assignment of devices by one Allocate call.
+"""
 
 from __future__ import annotations
 
@@ -72,9 +76,10 @@ class NextAdmission:
     async def decide(
         self, granted: Granted, settings: Settings, *, since_seconds: float, basis: InForce | None
     ) -> NextDecision:
-        """Return the decision. ``basis`` is of the set in force. ``NoSetError`` if there is no List in time.
+        """Return the decision, or raise ``NoSetError`` if PodResources does not respond in time.
 
-        A List sent after ``since_seconds`` shows the pod under admission.
+        ``basis`` is the published decision. A List that was requested after ``since_seconds`` shows the pod
+        under admission.
         """
         withheld = self._publisher.withheld
         listed = await self._has_list(settings, since_seconds)
@@ -120,7 +125,10 @@ class NextAdmission:
     def _compare_later(
         self, grant: GrantSeen, snapshot: Snapshot, basis: InForce | None, *, strategy: Strategy
     ) -> None:
-        """Compare with the kubelet alone, while the next set is being delivered: that goes first."""
+        """Report whether steering has changed the grant's NUMA nodes.
+
+        The comparison is deferred, because delivering the next set is more urgent.
+        """
         found = possible_holdings_of(snapshot, grant)
         if len(found[0].held) > 1:
             # The Topology Manager decided on the container before its first resource was granted.
@@ -156,8 +164,9 @@ def _without_steering(
 ) -> WithoutSteering | None:
     """Return where the grant would be without steering, if that is on other NUMA nodes.
 
-    That is the prediction for the known request of as many that was predicted to be there; with none
-    known, for a pod that requests nothing else.
+    The answer is the forecast for a known request that has the same number of devices, and that was steered
+    to ``mask``. If no requests are known at all, it is the prediction for a pod that requests only these
+    devices.
     """
     known = [
         forecast

@@ -16,7 +16,10 @@ from numaplace.daemon.features.steering.settings import Settings
 
 
 class PossibleRequests:
-    """Also tells the poller to follow other plugins' device health if a possible request needs it."""
+    """Tracks the requests that steering must suit: those that are declared, or else those of recent pods.
+
+    It also tells the poller to follow the health of other plugins' devices if such a request needs them.
+    """
 
     def __init__(self, context: SteeringContext) -> None:
         self._context = context
@@ -28,10 +31,10 @@ class PossibleRequests:
         return self._context.state.coming(self._context.specs)
 
     def update(self, model: KubeletModel, settings: Settings) -> RequestsInForce:
-        """Learn from the pods of the moment; return the requests that may arrive.
+        """Learn from the node's current pods, and return the requests that may arrive.
 
-        Those of pods seen or bound to the node count only where a mistake can be corrected: under
-        ``best-effort``, which refuses nothing, and while the API server reports pods that were refused.
+        Learned requests may be incomplete, so they are used only where a mistake can be corrected: under
+        ``best-effort``, which rejects no pod, or while the API server reports rejected pods.
         """
         found = self._in_force(model, settings)
         self._context.lists.follow_allocatable(on=bool(self._others_that_count(model, found)))
@@ -66,5 +69,5 @@ class PossibleRequests:
         named = {name for request in requests.requests for name in request.total if not is_compute(name)}
         if not requests.certain:
             named.update(block.resource for block in self._context.allocatable.devices)
-        # A resource that is named but unknown is another plugin's that registers later.
+        # A requested resource that is not known yet may belong to another plugin that registers later.
         return named - model.steerable

@@ -14,7 +14,8 @@ MAX_REMEMBERED = 1024
 class Contradiction:
     """Detects that the kubelet admits pods that the model rejects, such as after a policy set by a flag.
 
-    The evidence stays until the model changes. A pod that may not be denied is admitted in ``blame_seconds``.
+    The evidence is kept until the model changes. The gate may have to bind a pod that the model rejects, so
+    such a pod is watched for ``blame_seconds``.
     """
 
     def __init__(self, controller: Controller) -> None:

@@ -1,4 +1,7 @@
-"""Runs ``plan_turn`` with a deadline, and turns its result into a verdict."""
+"""Plans the admission of a pod that the binding gate has announced, and derives the verdict.
+
+``core.steering.turn`` makes the plan. This module supplies its inputs and its deadline.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,10 @@ from numaplace.daemon.features.steering.turns.precedents import Precedents
 from numaplace.util.threads import in_thread
 
 ON_LOOP_CPU_SECONDS = 0.005
-"""Most plans take 2 ms, and starting a thread on a busy node takes longer. A slower plan restarts in one."""
+"""The CPU time that planning may take on the event loop. A slower plan starts again in a thread.
+
+Most plans take 2 ms, and starting a thread on a busy node takes longer than that.
+"""
 
 
 class Planner:
@@ -46,7 +52,7 @@ class Planner:
 
     @property
     def model(self) -> KubeletModel:
-        """The kubelet's model, in which the marker is steerable if it is served."""
+        """The kubelet's model. The marker (``core.steering``) is steerable in it if the daemon serves it."""
         model = self._controller.probe.model
         if MARKER not in self._context.resources():
             return model
@@ -61,7 +67,7 @@ class Planner:
         return suspended.decision.refusals[0] if suspended else None
 
     def listed_state(self) -> ManagersState | StateUnknown:
-        """Return the managers' state by the latest List."""
+        """Return the managers' state according to the latest PodResources List."""
         context, controller = self._context, self._controller
         if controller.suspension.untested(controller.settings):
             return NOT_KNOWN
@@ -74,7 +80,8 @@ class Planner:
         """Return the devices that the kubelet may hold at its next admission, and does not list."""
         state = self._context.state
         released = self._controller.suspension.released() if state.unlisted else {}
-        # A List that was sent just before a grant may show it, and the grant still counts as in flight.
+        # A List that was requested just before an Allocate call may already show its devices, although the
+        # ledger still counts them as in flight.
         listed, granted = state.listed.devices.held, state.ledger.in_flight()
         unlisted = {}
         for name, ids in state.unshown().items():
@@ -83,7 +90,7 @@ class Planner:
         return unlisted
 
     def rehearsal(self) -> Rehearsal | None:
-        """Return the inputs for plans by the latest List; ``None`` if the managers' state is unknown."""
+        """Return a predictor for the latest List; ``None`` if the managers' state is unknown."""
         state, clock = self.listed_state(), self._context.clock
         if isinstance(state, StateUnknown):
             return None
@@ -102,7 +109,8 @@ class Planner:
     ) -> Turn:
         """Return the plan. It ends after ``plan_seconds`` or at ``until_seconds``, whichever comes first."""
         model, choice = self.model, self._controller.settings.choice
-        # The state may hold an earlier plan for this UID, which another pod of the same shape has taken.
+        # Plan under a new UID. The state may already contain this pod's UID, from an earlier plan that
+        # another pod with the same requests has taken over.
         pod = replace(pod, uid=PodUid(f"plan-{next(self._numbers)}"))
         plan = partial(plan_turn, model, state, pod, settings=choice, off=self.off(), stale=stale)
         turn = Turn(refusal=OUT_OF_TIME)
@@ -110,7 +118,7 @@ class Planner:
             async with self._planning:
                 limit = time.thread_time() + ON_LOOP_CPU_SECONDS
                 turn = plan(should_stop=lambda: time.thread_time() > limit)
-                # At most one plan for each iteration of the loop.
+                # Yield, so that each iteration of the event loop runs at most one plan.
                 await asyncio.sleep(0)
         if turn.refusal == OUT_OF_TIME:
             clock = self._context.clock
@@ -129,7 +137,8 @@ class Planner:
             return turn.prediction.reason, turn.prediction.cause
         if cause := self._precedent_for(pod, turn, state):
             return TOPOLOGY_AFFINITY_ERROR, cause
-        # A strict placement.policy rejects in GetPreferredAllocation, so only pods with our devices.
+        # A strict placement.policy rejects in GetPreferredAllocation, so it only affects pods with our
+        # devices.
         if grants_of(pod.in_order, self._controller.probe.model) and (cause := self._context.rejection(pod)):
             return UNEXPECTED_ADMISSION_ERROR, cause
         return None
@@ -143,7 +152,7 @@ class Planner:
 
 
 def _merges_quickly(model: KubeletModel) -> bool:
-    """Return whether no merge of hints, which cannot be interrupted, takes more than a few milliseconds."""
+    """Return whether each merge of hints takes at most a few milliseconds. A merge cannot be interrupted."""
     return len(model.topology.nodes) <= (8 if model.policy is PolicyName.SINGLE_NUMA_NODE else 4)
 
 

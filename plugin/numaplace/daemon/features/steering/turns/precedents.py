@@ -1,4 +1,7 @@
-"""Remembers the kubelet's rejections of pods with an uncertain verdict (``core.steering.precedent``)."""
+"""Remembers the kubelet's rejections of pods with an uncertain verdict (``core.steering.precedent``).
+
+Such a rejected pod is a *precedent*: further pods with the same requests are denied.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +15,14 @@ from numaplace.core.steering.turn import Turn, same_shape
 from numaplace.util.recent import Recent
 
 MAX_PRECEDENTS = 32
-"""Each has another shape. A pod with an uncertain verdict is compared with all of them."""
+"""One precedent is kept for each set of requests. A pod with an uncertain verdict is compared with all."""
 
 
 class Precedents:
-    """Ignores other pods' rejections, which have transient causes such as a plugin's restart."""
+    """Only pods with an uncertain verdict become precedents.
+
+    The rejections of other pods have transient causes, such as a plugin's restart.
+    """
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock

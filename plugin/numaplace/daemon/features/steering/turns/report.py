@@ -1,4 +1,7 @@
-"""Metrics, log lines and Events of turns."""
+"""Metrics, log lines and Events of turns, the admissions that the binding gate has announced.
+
+``core.steering`` defines the other terms, such as *marker*.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +32,11 @@ STEERED = "NUMASteered"
 NOT_STEERED = "NUMANotSteered"
 REMINDER_BURST = 10
 REMINDER_SECONDS = 30.0
-"""A namespace gets ``REMINDER_BURST`` Events ``NUMANotSteered``, then one in this time."""
+"""A namespace gets a burst of ``REMINDER_BURST`` ``NUMANotSteered`` Events, and then one per this interval.
+"""
 
 DENIED_SECONDS = 30.0
-"""The scheduler retries a denied pod within ten seconds."""
+"""How long a denied pod is reported. The scheduler retries such a pod within ten seconds."""
 
 
 class TurnReport:
@@ -45,7 +49,7 @@ class TurnReport:
         self._send = context.send_event or (lambda _: None)
         self._requests: Counter[TurnOutcome] = Counter()
         self._unannounced = self._overdue = 0
-        # By UID: the time of the last rejection, and from the second on the pod's name.
+        # By UID: the time of the pod's last denial, and its name if it was denied more than once.
         self._rejected = Recent[PodUid, tuple[float, str]]()
         self._reminders = TokenBuckets(rate_per_second=1 / REMINDER_SECONDS, burst=REMINDER_BURST)
 
@@ -87,7 +91,7 @@ class TurnReport:
         self._unannounced = 0 if announced else self._unannounced + 1
 
     def granted(self, granted: Granted, step: Step) -> None:
-        """Note a grant for the log and for the pod's placement Event."""
+        """Note an Allocate call for the log and for the pod's placement Event."""
         resource, ids = granted
         devices = self._context.state.devices.get(resource)
         if devices is None or not step.decision.steers:

@@ -1,4 +1,8 @@
-"""Runs the queue of turns: turns the node's news into events, carries out the effects, and publishes."""
+"""Runs the queue of turns, the admissions that the binding gate has announced (``core.steering.queue``).
+
+The queue is a pure state machine. This module translates changes on the node into its events, carries out the
+effects that it returns, and publishes the device topology that it chooses.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ LOOKUPS_AT_ONCE = 4
 
 
 class Shell:
-    """Does the I/O of ``queue``, which makes all decisions. ``responses`` are those of the open requests."""
+    """Does the I/O of ``queue``, which makes all decisions. ``responses`` has each open request's future."""
 
     def __init__(self, controller: Controller, planner: Planner, report: TurnReport) -> None:
         self._controller, self._planner, self._report = controller, planner, report
@@ -194,7 +198,10 @@ class Shell:
             self.send(m.Watched(bound, ended, unannounced, ordered))
 
     def _coming(self) -> list[Pod]:
-        """Return the aligned pods that are bound and not admitted, apart from those that were allowed."""
+        """Return the pods that need aligned resources, and are bound but not admitted yet.
+
+        Pods that this daemon has allowed are left out.
+        """
         model, snapshot = self._controller.probe.model, self._context.snapshot
         allowed = {one.pod.uid for one in self.queue.expected if one.phase >= Phase.ALLOWED}
         others = (pod for pod in self._context.state.coming(self._context.specs) if pod.uid not in allowed)

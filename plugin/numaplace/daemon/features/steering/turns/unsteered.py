@@ -22,7 +22,11 @@ from numaplace.util.recent import Recent
 
 
 class Unsteered:
-    """The results of turns are lost at a restart. Only a deciding init container shows in the pod's spec."""
+    """Records why each pod was not steered when the binding gate announced it.
+
+    A restart of the daemon loses these records. Afterwards, only one reason can be recovered from a pod's
+    spec: an init container that decides its NUMA node.
+    """
 
     def __init__(self, context: SteeringContext) -> None:
         self._context = context
