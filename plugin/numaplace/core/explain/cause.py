@@ -1,7 +1,8 @@
 """Why a node admits or rejects a pod, and the smallest changes that would get it admitted.
 
-``explain_pod`` is the one source for ``explain``, ``fit``, the gate's denial and the Event. Counts propose
-changes (``resize``, ``evictions``); only a change with which the model admits the pod is advised.
+``explain_pod`` is the one source for ``explain``, ``fit``, the gate's denial and the Event. The modules
+``resize`` and ``evictions`` propose changes by counting free resources. A change is advised only if the model
+of the kubelet admits the pod with it.
 """
 
 from __future__ import annotations
@@ -50,10 +51,10 @@ MAX_SUBSETS = 40
 
 @dataclass(frozen=True, slots=True)
 class KnownNode:
-    """A node's managers and their holdings.
+    """A node's resource managers and their allocations.
 
     ``requests`` are those of all pods, in thousandths of a CPU and bytes; their sum must fit ``allocatable``.
-    ``hidden``: init containers keep CPUs or devices that the view does not show.
+    ``hidden`` is true if init containers keep CPUs or devices that the view does not show.
     """
 
     model: KubeletModel
@@ -105,9 +106,10 @@ class NewAmount:
 
 @dataclass(frozen=True, slots=True)
 class MemoryTie:
-    """The ``holders`` have memory of other sets of NUMA nodes, so ``mask`` gives none of its free bytes.
+    """Free memory on the NUMA nodes ``mask`` that the memory manager cannot use.
 
-    Each holder is (pod, mask, bytes).
+    The ``holders`` have memory on other sets of NUMA nodes that overlap ``mask``, and the memory manager uses
+    a NUMA node in only one set at a time. Each holder is (pod, mask, bytes).
     """
 
     mask: int
@@ -119,12 +121,15 @@ class MemoryTie:
 class Cause:
     """The verdict for a pod. Without a ``prediction``, ``unknown`` is a clause that says why.
 
-    ``shared`` has a clause for each container without exclusive CPUs. ``doubts`` are clauses on what the
-    model cannot see; no change is advised then. Each of ``resize``, ``without_init``, ``evict``,
-    ``policy`` and ``pod_scope`` alone gets the pod admitted. ``without_init`` names init containers, and
-    ``evict`` has the holdings of each pod in the way. ``too_large``: no eviction can help.
-    Of the resources ``exceeded`` the node has too little for the sum of all requests, and of those
-    that are also ``absent`` it has none.
+    ``shared`` says for each container without exclusive CPUs why it has none. ``doubts`` are clauses that
+    name facts which the model cannot see; if there are any, no change is advised.
+
+    Each of ``resize``, ``without_init``, ``evict``, ``policy`` and ``pod_scope`` alone gets the pod admitted.
+    ``without_init`` names init containers to remove, and ``evict`` has the allocations of each pod to evict.
+    ``too_large`` is true if no eviction can help.
+
+    ``exceeded`` are the resources for which all pods together request more than the node has. ``absent`` are
+    those of them that the node does not have at all.
     """
 
     pod: Pod
@@ -228,7 +233,8 @@ class _Search:
 
     def __init__(self, known: KnownNode, pod: Pod, proceed: Callable[[], bool]) -> None:
         self._known, self._node, self._pod = known, known.model, pod
-        # Grants that no List shows may be those of the rejected pod's own earlier containers.
+        # Ignore allocated devices that no List shows: they may be those of the rejected pod's own earlier
+        # containers.
         self._view = replace(known.view, granted={})
         self._proceed = proceed
         self._left = MAX_TRIALS
@@ -293,7 +299,7 @@ class _Search:
                 return resized
             later = found.rejection
             if later is not None and names.index(later.container) > names.index(rejection.container):
-                # One branch only: the work must not multiply with each container.
+                # Follow only this proposal, so that the work does not multiply with each container.
                 return self.resize(state, resized, later)
         return None
 
@@ -314,7 +320,8 @@ class _Search:
                 leaving = fewer
         if proposed is None and self._left < 0:
             return ()  # The search has ended early: most of these pods may not be in the way.
-        # The counts do not see that containers may go to different NUMA nodes.
+        # The proposals treat the pod as one request, but its containers may go to different NUMA nodes. So a
+        # smaller set of pods may do.
         for size in range(1, len(leaving) if len(self._pod.in_order) > 1 else 0):
             if comb(len(holders), size) > MAX_SUBSETS:
                 break
@@ -341,7 +348,10 @@ def _differences(pod: Pod, resized: Pod) -> Iterator[NewAmount]:
 
 
 def _ties(snapshot: Snapshot, mask: int) -> Iterator[tuple[PodKey, int, int]]:
-    """Yield (pod, mask, bytes) of memory that bars the mask (memory manager, ``calculateHints``)."""
+    """Yield (pod, mask, bytes) of the allocations that keep the memory manager from using ``mask``.
+
+    These are on a different but overlapping set of NUMA nodes (``calculateHints``).
+    """
     for use in snapshot.pods:
         sizes = Counter[int]()
         for container in use.containers:
@@ -352,7 +362,7 @@ def _ties(snapshot: Snapshot, mask: int) -> Iterator[tuple[PodKey, int, int]]:
 
 
 def _memory_tie(node: KubeletModel, snapshot: Snapshot, rejection: Rejection) -> MemoryTie | None:
-    """Return the narrowest mask that has enough free memory but is barred, if memory fits nowhere else."""
+    """If memory fits nowhere, return the narrowest mask with enough free but unusable memory."""
     memory = [need for need in rejection.needs if is_memory(need.resource)]
     blamed = (need.resource in rejection.failed if rejection.error else need.fits == () for need in memory)
     if not any(blamed) or len(node.topology.nodes) > MAX_NUMA_NODES:

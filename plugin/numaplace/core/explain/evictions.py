@@ -1,4 +1,7 @@
-"""The fewest pods whose eviction frees enough, by counts. The caller checks each proposal in the model."""
+"""Proposes the fewest pods whose eviction frees enough resources.
+
+This module only counts free resources. The caller checks each proposal in the model of the kubelet.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +19,13 @@ from numaplace.core.state.snapshot import Held, Snapshot
 
 MAX_MASKS = 64
 MAX_COMBINATIONS = 1000
-"""Sets of pods of one size that are compared; of more, pods are taken one by one, the largest first."""
+"""The most sets of pods of one size that are compared. Beyond that, pods are picked greedily, largest first.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Holder:
-    """A pod, and what it would free. ``weight`` grows with all that it holds."""
+    """A pod, and the amounts that evicting it would free. ``weight`` is its share of the node's resources."""
 
     key: PodKey
     frees: Amounts
@@ -52,7 +56,7 @@ def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodK
     )
     now, members = merged_sharers(replace(now, pods=tuple(holding)))
     capacity = {name: now.usage(name, now.topology.mask).allocatable for name in now.tallies}
-    # Pods that have to leave together weigh more than any single pod.
+    # Pods that share a device must be evicted together, and weigh more than any single pod.
     weights = {
         pod.key: _weight(now, pod, capacity) + (len(members[pod.key]) - 1) * len(capacity) for pod in now.pods
     }
@@ -92,9 +96,10 @@ def _leaving(
 
 
 def _ties_memory(held: Iterable[Held], places: Places) -> bool:
-    """Return whether a pod has memory of a set of NUMA nodes that is not the wanted one.
+    """Return whether a pod has memory on a set of NUMA nodes that overlaps the wanted set, but differs.
 
-    The kubelet gives memory of these nodes only as that set until it has left (``policy_static.go``).
+    Until that pod is gone, the kubelet allocates memory of these NUMA nodes only as the pod's set
+    (``policy_static.go``).
     """
     return any(
         mask & places[name] and mask != places[name]
@@ -106,8 +111,9 @@ def _ties_memory(held: Iterable[Held], places: Places) -> bool:
 def _places(now: Snapshot, total: Amounts, *, spread: bool) -> Iterator[Places]:
     """Yield where the resources may come from: each from as few NUMA nodes as have the capacity for it.
 
-    The narrower ones are among the nodes of the widest, where most is free. With ``spread`` the Topology
-    Manager's affinity is the widest mask, and all resources come from it.
+    The resource that needs the most NUMA nodes gives the candidates. Each other resource takes the subset of
+    a candidate on which most of it is free. With ``spread``, all resources come from the whole candidate,
+    which is the Topology Manager's affinity.
     """
     anywhere = {
         name: 0
@@ -170,7 +176,10 @@ def _weight(now: Snapshot, pod: PodUse, capacity: Amounts) -> float:
 
 
 def fewest(holders: Iterable[Holder], lacking: Amounts) -> tuple[PodKey, ...] | None:
-    """Return as few pods as free what is lacking, the lightest of such sets; ``None`` if all are too few."""
+    """Return the fewest pods that free the ``lacking`` amounts; ``None`` if all pods together do not.
+
+    Among sets of equal size, the one with the lowest weight wins.
+    """
     if not lacking:
         return ()
     useful = [
@@ -203,7 +212,7 @@ def _suffice(holders: Sequence[Holder], lacking: Amounts) -> bool:
 
 
 def _least(useful: Sequence[Holder], lacking: Amounts) -> int:
-    """Return how many pods are needed at least, by each resource alone."""
+    """Return a lower bound on the number of pods, by considering each resource alone."""
     least = 1
     for name, amount in lacking.items():
         freed = 0
@@ -216,7 +225,7 @@ def _least(useful: Sequence[Holder], lacking: Amounts) -> int:
 
 
 def _without_equals(useful: Sequence[Holder], *, keep: int) -> list[Holder]:
-    """Leave out pods that free the same as ``keep`` lighter ones."""
+    """Of the pods that free equal amounts, return only the ``keep`` with the lowest weight."""
     seen: dict[tuple[int, ...], int] = {}
     kept = []
     for one in useful:

@@ -1,4 +1,4 @@
-"""The remedies for a split that several commands and Events print."""
+"""The remedies for a container that is split over NUMA nodes, which several commands and Events print."""
 
 ALIGNING_REMEDY = "use an aligning policy, such as topologyManagerPolicy: best-effort"
 """``nri.mode`` alone is no alternative: it is disabled while the kubelet assigns CPUs or memory."""

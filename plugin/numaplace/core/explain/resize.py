@@ -1,4 +1,7 @@
-"""Requests near a rejected one that the counts suggest; ``cause`` checks each in the model."""
+"""Proposes requests that are close to a rejected one and fit the free resources.
+
+This module only counts. ``cause`` checks each proposal in the model of the kubelet.
+"""
 
 from __future__ import annotations
 
@@ -55,8 +58,8 @@ def _masks(node: KubeletModel) -> list[int]:
 def _fitted(node: KubeletModel, needs: Sequence[Need], mask: int) -> Amounts:
     """Return the nearest amounts that are free on the mask; empty if there are none.
 
-    Under ``restricted`` each resource must also exceed the capacity of any narrower mask. Memory and
-    hugepages share their hints, so one of them is enough.
+    Under ``restricted``, each amount must also exceed the capacity of any narrower mask, or the kubelet would
+    prefer fewer NUMA nodes for it. Memory and hugepages share their hints, so only one of them has to.
     """
     narrower = width(mask) - 1 if node.refuses else 0
     wide_memory = any(is_memory(need.resource) and need.amount > need.capacity_of(narrower) for need in needs)

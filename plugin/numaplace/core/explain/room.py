@@ -1,7 +1,7 @@
 """Where a node could align a request, now or after evicting pods. The result is advice for people.
 
-Counts propose the pods to evict. The reimplemented kubelet managers then check each proposal, so no advice
-leads to a request that the node's own policy would still split.
+``evictions`` proposes pods to evict by counting free resources. The reimplemented kubelet managers then check
+each proposal, so no advice leads to a request that the node's own policy would still split.
 """
 
 from __future__ import annotations
@@ -141,8 +141,9 @@ def _no_eviction(node: NodeView, wanted: Amounts) -> str:
 
 
 def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but: Collection[PodKey]) -> Room:
-    """Return the room in which the separate choices of the managers and of numaplace meet."""
-    # Placement would add a seventh to the start of each command, and many requests do not need it.
+    """Return the room under the policy ``none``, where the managers and numaplace each choose separately."""
+    # Importing the placement code makes each command start a seventh slower, and many requests do not need
+    # it.
     from numaplace.core.explain.unaligned import landing_mask
 
     def landing(snapshot: Snapshot) -> int:
@@ -171,8 +172,9 @@ class _UnknownError(Exception):
 class _Judge:
     """Says where a request would be aligned in a state.
 
-    At first that takes NUMA nodes that all resources prefer, which is quick to find out. Where not even the
-    empty node has them, such as for 8 GPUs of two nodes with one CPU, it is measured by what that one gives.
+    At first, aligned means on NUMA nodes that all resources prefer, which is quick to find out. Some requests
+    have no such NUMA nodes even on the empty node, such as one CPU with 8 GPUs that span two NUMA nodes.
+    After ``compare_with``, such a request counts as aligned if it is placed no worse than on the empty node.
     """
 
     def __init__(self, model: KubeletModel, wanted: Request, located: LocatedResources) -> None:
@@ -210,7 +212,7 @@ class _Judge:
         return 0 if harm(found, instead_of=self._best) or self._spills_gpus(snapshot, mask) else mask
 
     def _spills_gpus(self, snapshot: Snapshot, mask: int) -> bool:
-        """Return whether the container would get GPUs of each of these NUMA nodes, and of a needless other.
+        """Return whether the container's GPUs would needlessly spill from ``mask`` onto a further NUMA node.
 
         ``best-effort`` intersects hints, so its NUMA nodes need not hold the request, even on the empty node.
         With 2 + 1 + 1 + 2 GPUs, it takes the first two NUMA nodes for four GPUs and a NIC.

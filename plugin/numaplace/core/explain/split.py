@@ -1,4 +1,4 @@
-"""Why a container is split, and what would align it.
+"""Why a container is split over more NUMA nodes than it needs, and what would align it.
 
 The cause is read from the state shortly after the admission, with the container's own share counted as free.
 For example, pods hold 3 of the 4 GPUs of each NUMA node, and the container has the other two. Without it,
@@ -90,7 +90,7 @@ class _Room:
         return self._free(resource, mask) >= self.amounts[resource]
 
     def text(self, resource: ResourceName) -> str:
-        """Return such as ``nvidia.com/gpu 1 on NUMA 0, 1 on NUMA 1``."""
+        """Return the free amounts as text, such as ``nvidia.com/gpu 1 on NUMA 0, 1 on NUMA 1``."""
         size, unit = (1 << 20, " MiB") if is_memory(resource) else (1, "")
         nodes = (node for node, usage in self._snapshot.per_node(resource).items() if usage.allocatable)
         amounts = (f"{self._free(resource, 1 << node) // size}{unit} on NUMA {node}" for node in nodes)

@@ -38,7 +38,7 @@ def landing_mask(
     snapshot: Snapshot,
     located: LocatedResources,
 ) -> int:
-    """Return the container's NUMA nodes if its devices follow; 0 if it is split or rejected even then."""
+    """Return the container's NUMA nodes if numaplace chooses its devices; 0 if it is split or rejected."""
     managers, pod = LoadedKubelet(model, state), wanted.pod()
     if not managers.kubelet.admit(pod).admitted:
         return 0
@@ -60,7 +60,10 @@ def landing_mask(
 def _devices(
     wanted: Request, snapshot: Snapshot, *, located: LocatedResources, beside: int
 ) -> Iterator[DeviceBlock]:
-    """Yield numaplace's choice. It ranks near NICs above the CPUs, and the strategy below them."""
+    """Yield the devices that numaplace would choose for a container whose CPUs are on ``beside``.
+
+    A NIC near the GPU matters more than the CPUs, and the CPUs matter more than the strategy.
+    """
     devices = {
         name: {id_: Device(id_, nodes_of(one.mask)) for id_, one in snapshot.devices(name).items()}
         for name, _ in wanted.devices
