@@ -1,14 +1,15 @@
-"""PodResources messages (podresources/v1) to the values of ``numaplace.core.model.podresources``.
+"""Decodes PodResources messages (podresources/v1) into the types of ``core.model.podresources``.
 
-The kubelet answers List with every pod of the node each time, and nearly all of them are unchanged. So
-``ListDecoder`` compares bytes: the same reply gives the same tuple, the same pod inside another reply gives
-the same ``PodUse``, and only what changed is parsed.
+Each List response has every pod of the node, and nearly all of them are unchanged. So ``ListDecoder``
+compares bytes, and parses only the pods that have changed. An identical response gives the same tuple as
+before, and an unchanged pod in a different response gives the same ``PodUse``.
 
-The bytes of an unchanged pod are not always the same: the kubelet walks Go maps, whose order varies, to list
-pods, a container's devices (one block each) and its CPUs (``cm/container_manager.go``,
-containerDevicesFromResourceDeviceInstances and GetCPUs). So several byte forms of a pod are remembered: Go
-walks a map of up to eight entries in as many orders. A form that is new is put in order first: most are of a
-pod that is known.
+The bytes of an unchanged pod can differ, however. The kubelet iterates over Go maps, whose order varies, to
+list the pods, a container's devices (one block each) and its CPUs
+(``containerDevicesFromResourceDeviceInstances`` and ``GetCPUs`` in ``cm/container_manager.go``). Each such
+serialization of a pod is called a *form*. A small map has at most eight orders, so the decoder remembers
+several forms of each pod. It sorts the entries of an unknown form before converting it, because most unknown
+forms turn out to be a known pod.
 """
 
 from __future__ import annotations
@@ -26,26 +27,27 @@ from numaplace.util.errors import PeerError
 from numaplace.util.slices import at_once
 
 MAX_FORMS = 32
-"""Byte forms remembered of one pod: eight orders of CPUs times two of devices, twice."""
+"""The forms remembered for each pod: twice the product of eight orders of CPUs and two orders of devices."""
 
 MAX_POD_BYTES = 1 << 20
 MAX_CONTAINERS = 20_000
-"""Anybody may create a pod with thousands: the API server takes 1.5 MiB."""
+"""The limit for one pod. Any user can create a pod with thousands, since the API server accepts 1.5 MiB."""
 
 MAX_DEVICES = 16_384
-"""Of all resources of a node. Some plugins offer thousands, one for each user of a file."""
+"""The limit for all resources of a node. Some plugins offer thousands, one for each user of a device file."""
 
 MAX_PARTS = 3 * MAX_DEVICES
-"""Containers, blocks and devices of all pods together: a device may have a block and a container of its own.
+"""The limit on *parts*: the containers, blocks and devices of all pods together.
 
-With more, what a List changes could not be worked out while a decision waits.
+Each device may have its own block and container. With more parts, applying a List would take longer than an
+allocation can wait.
 """
 
 MAX_RESOURCES = 512
-"""Distinct resource names of a reply: a snapshot keeps accounts for each."""
+"""The limit on distinct resource names in a response, because a snapshot keeps totals for each."""
 
 _CPUS_PER_PART = 8
-"""CPU ids count too, for their memory."""
+"""So many CPU ids count as one part, because they also take memory."""
 
 _ENTRIES_AT_ONCE = 256
 _NO_CPUS: frozenset[int] = frozenset()
@@ -56,7 +58,7 @@ MAX_CPU = 0xFFFF
 
 @dataclass(slots=True)
 class _Known:
-    """A pod of the previous reply: its bytes in order, and the byte forms that it was seen in."""
+    """A pod of the previous response, with its sorted serialization and the forms in which it has arrived."""
 
     pod: PodUse
     ordered: bytes
@@ -65,7 +67,7 @@ class _Known:
 
 
 class ListDecoder:
-    """Decodes the raw bytes of List replies, remembering the pods of the previous reply only."""
+    """Decodes the raw bytes of List responses. It remembers only the pods of the previous response."""
 
     def __init__(self) -> None:
         self._raw = b""
@@ -77,17 +79,17 @@ class ListDecoder:
         self._resources: set[ResourceName] = set()
 
     def decode(self, raw: bytes) -> tuple[PodUse, ...]:
-        """Return the pods in the reply's order; ``PeerError`` if it is invalid (``DECODE``) or too large."""
+        """Return the pods in the response's order. Raises ``PeerError`` if it is invalid or too large."""
         return at_once(self.decoding(raw))
 
     def decoding(self, raw: bytes) -> Generator[None, None, tuple[PodUse, ...]]:
-        """Do as ``decode`` in steps, of which none takes long."""
+        """Do the work of ``decode`` in short steps. The caller may run other tasks at each ``yield``."""
         if raw == self._raw:
             return self._pods
         try:
             pods = yield from self._new_pods(raw)
         except PeerError:
-            # Nothing of a reply that is not used is kept.
+            # Forget the rejected response, including the pods that were already decoded from it.
             self._raw, self._pods, self._resources = b"", (), set()
             self._forget_all_but(())
             raise
@@ -132,7 +134,7 @@ class ListDecoder:
 
 
 def _in_order(message: pb.PodResources) -> Generator[None, None, bytes]:
-    """Return a pod's bytes with its devices and CPUs in order: the same for all its forms."""
+    """Sort a pod's devices and CPUs, and return its bytes, which are then the same for all its forms."""
     message.cpu_ids.sort()
     for number, one in enumerate(message.containers):
         one.cpu_ids.sort()
@@ -176,7 +178,7 @@ def _check_cpus(count: int) -> None:
 
 
 def _split(raw: bytes) -> list[bytes]:
-    """Return the bytes of each pod of a List reply."""
+    """Return the bytes of each pod of a List response."""
     forms = parsed(pb.ListedPods(), raw).pods[:]
     oversized = len(raw) > MAX_POD_BYTES and any(len(form) > MAX_POD_BYTES for form in forms)
     if oversized or len(forms) > MAX_PODS:
@@ -187,9 +189,9 @@ def _split(raw: bytes) -> list[bytes]:
 class AllocatableDecoder:
     """Decodes GetAllocatableResources responses. An unchanged capacity gives the same object as before.
 
-    The attached relay reads the capacity after each allocation, but it seldom changes. The kubelet sends one
-    entry for each device, in a new order each time. Sorting those entries as bytes costs a small part of
-    decoding them.
+    While the daemon is attached to a vendor's plugin, it reads the capacity after each allocation, but the
+    capacity seldom changes. The kubelet sends one entry for each device, in a new order each time. Sorting
+    those entries as bytes costs a small part of decoding them.
     """
 
     def __init__(self) -> None:
@@ -201,7 +203,7 @@ class AllocatableDecoder:
         return at_once(self.decoding(raw))
 
     def decoding(self, raw: bytes) -> Generator[None, None, Allocatable]:
-        """Do as ``decode`` in steps, of which none takes long."""
+        """Do the work of ``decode`` in short steps. The caller may run other tasks at each ``yield``."""
         message = parsed(pb.AllocatableEntries(), raw)
         _check_devices(len(message.devices))
         _check_cpus(len(message.cpu_ids))
@@ -233,7 +235,10 @@ def _allocatable_of(message: pb.AllocatableResourcesResponse) -> Generator[None,
 
 
 def _with_one_marker(messages: Iterable[pb.ContainerDevices]) -> list[pb.ContainerDevices]:
-    """Drop the blocks of all markers but the first: all have the same NUMA nodes, and a block for each."""
+    """Keep only the first marker, the placeholder device of steering (``core.steering``).
+
+    All markers have the same NUMA nodes, and each marker has one block for each of them.
+    """
     kept, first = [], None
     for one in messages:
         if one.resource_name == MARKER:
@@ -245,7 +250,7 @@ def _with_one_marker(messages: Iterable[pb.ContainerDevices]) -> list[pb.Contain
 
 
 def decoding_pod(raw: bytes) -> Generator[None, None, PodUse | None]:
-    """Return a Get reply's pod, if it has one; ``PeerError`` if it is invalid or too large."""
+    """Return the pod of a Get response, if any. Raises ``PeerError`` if it is invalid or too large."""
     message = parsed(pb.GetPodResourcesResponse(), raw)
     yield
     return (yield from _pod_of(message.pod_resources)) if message.HasField("pod_resources") else None
@@ -279,7 +284,7 @@ def _container(message: pb.ContainerResources) -> ContainerUse:
 
 
 def _devices(messages: Iterable[pb.ContainerDevices]) -> tuple[DeviceBlock, ...]:
-    """Return the blocks in an order of their own, for the kubelet's varies. Markers are left out."""
+    """Return the device blocks without markers, and sorted, because the kubelet's order varies."""
     blocks = [one for one in _blocks(messages) if one.resource != MARKER]
     if len(blocks) > 1:
         blocks.sort(key=_block_order)
@@ -310,7 +315,7 @@ def _memory(messages: Iterable[pb.ContainerMemory]) -> tuple[MemoryBlock, ...]:
 def _cpus(
     message: pb.PodResources | pb.ContainerResources | pb.AllocatableResourcesResponse,
 ) -> frozenset[int]:
-    """Return the CPUs; ``PeerError`` for ids that no CPU has: to count with them takes all memory."""
+    """Return the CPUs. Raises ``PeerError`` for impossible ids, whose bit masks would exhaust the memory."""
     if not message.cpu_ids:
         return _NO_CPUS
     _check_cpus(len(message.cpu_ids))
@@ -321,7 +326,7 @@ def _cpus(
 
 
 def _nodes(message: pb.ContainerDevices | pb.ContainerMemory) -> tuple[int, ...]:
-    """Return the NUMA nodes, ascending. Those that no kubelet mask can hold (-1 above all) say nothing."""
+    """Return the NUMA nodes in ascending order, without ids that no kubelet mask can hold, such as -1."""
     nodes = message.topology.nodes
     if len(nodes) == 1:
         node = nodes[0].ID
