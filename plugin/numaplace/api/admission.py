@@ -1,4 +1,4 @@
-"""The part of ``/state`` that ``explain`` needs beside the allocations to admit a whole pod in the model."""
+"""The part of ``/state`` that ``explain`` needs, besides the allocations, to predict an admission."""
 
 from __future__ import annotations
 

@@ -75,7 +75,10 @@ class InactiveFeature(Record, frozen=True):
 
 
 class Cpus(Record, frozen=True):
-    """CPUs for exclusive use. A core is (CPUs, NUMA node, socket, uncore cache); none if unknown."""
+    """The CPUs for exclusive use.
+
+    Each entry of ``cores`` is (CPUs, NUMA node, socket, uncore cache). It is empty if the cores are unknown.
+    """
 
     allocatable: str = ""
     options: tuple[str, ...] = ()
@@ -93,10 +96,11 @@ class Memory(Record, frozen=True):
 class DeviceGroup(Record, frozen=True):
     """The devices of one resource on the same NUMA nodes.
 
-    ``unlisted`` devices are in use but not in the kubelet's List. ``allocated`` counts the healthy devices
-    in use, and ``positions`` the devices by their position (``_positions_of``); older daemons omit both, and
-    ``unit``. ``kind`` is ``other`` if only the resource's name suggests one. ``hives`` has the number of
-    each position's XGMI hive.
+    ``unlisted`` devices are in use but not in the kubelet's List. ``allocated`` counts the healthy devices in
+    use. ``positions`` counts the devices by their *position*, a PCI path in which numbers replace the
+    addresses (``_positions_of``). Older daemons omit ``allocated``, ``positions`` and ``unit``. ``kind`` is
+    ``other`` if only the resource's name suggests a kind. ``hives`` has the number of each position's XGMI
+    hive.
     """
 
     resource: ResourceName
@@ -156,7 +160,7 @@ class UnpinnedPod(Record, frozen=True):
 
 
 class Plugins(Record, frozen=True):
-    """The vendors' plugins that the relay could take.
+    """The vendors' plugins that numaplace could relay.
 
     ``attachable`` is true if the kubelet allows attaching to any plugin. An older kubelet allows it only for
     the plugins of ``attachable_resources``.
@@ -173,21 +177,27 @@ class Plugins(Record, frozen=True):
 class State(Endpoint, frozen=True):
     """The response. ``cpus`` is ``None`` before the kubelet's first List.
 
-    ``policy`` is the effective one. ``memory`` is allocatable NUMA memory, ``machine_memory`` is physical.
-    ``spread_replicas`` are the ``pods`` that the API server shows as replicas, and as not packed.
-    ``packed_replicas`` are the other replicas; older daemons omit them.
-    ``batch_schedulers`` have placed or admitted some of the ``pods``: ``KAI``, ``Kueue`` or ``Volcano``.
-    ``claimed`` are the resources of DRA drivers. ``nri`` is true if numaplace manages the CPUs.
-    ``kubelet_strategy`` and ``kubelet_weights`` are the Topology Manager's own options. ``strategy`` is for
-    resources without an entry in ``strategies``. The kubelet gets the ``served`` resources from numaplace.
-    ``gated`` is true if the daemon takes turns from a binding gate. ``flat_bus`` is true if a virtual machine
-    hides which GPUs and NICs share a switch. ``strict`` is true if ``placement.policy`` rejects pods.
-    ``age_seconds`` is the time since the kubelet's List. ``follows_cpus`` is true if the daemon can put
-    devices beside predicted CPUs. A vendor's plugin has the last word on the devices of ``vendor_chooses``.
-    Older daemons omit these four, and ``plugins``.
-    ``pods_wait`` is true if the gate has seen a pod or namespace with the label to wait for alignment.
-    ``prefers_closest`` is the setting ``preferClosestNUMANodes``; older daemons omit it.
-    ``without_plugin`` has the Node's extended resources that have no devices; older daemons omit it.
+    - ``policy`` is the effective Topology Manager policy. ``kubelet_strategy`` and ``kubelet_weights`` are
+      the Topology Manager's own options.
+    - ``memory`` is the allocatable NUMA memory, and ``machine_memory`` is the physical memory.
+    - ``spread_replicas`` are the ``pods`` that the API server shows as replicas, and as not packed.
+      ``packed_replicas`` are the other replicas.
+    - ``batch_schedulers`` have placed or admitted some of the ``pods``: ``KAI``, ``Kueue`` or ``Volcano``.
+    - ``claimed`` are the resources of DRA drivers, and ``served`` those that the kubelet gets from numaplace.
+      A vendor's plugin makes the final choice of devices for the resources in ``vendor_chooses``.
+      ``without_plugin`` has the Node's extended resources that have no devices.
+    - ``strategy`` is for resources without an entry in ``strategies``.
+    - ``nri`` is true if numaplace manages the CPUs. ``follows_cpus`` is true if the daemon can put devices
+      beside the CPUs that it predicts.
+    - ``gated`` is true if a binding gate announces pods to the daemon. ``pods_wait`` is true if the gate has
+      seen a pod or namespace with the label to wait for alignment.
+    - ``flat_bus`` is true if a virtual machine hides which GPUs and NICs share a switch.
+    - ``strict`` is true if ``placement.policy`` rejects pods.
+    - ``age_seconds`` is the time since the kubelet's List.
+    - ``prefers_closest`` is the setting ``preferClosestNUMANodes``.
+
+    Older daemons omit ``packed_replicas``, ``strict``, ``age_seconds``, ``follows_cpus``, ``vendor_chooses``,
+    ``plugins``, ``prefers_closest`` and ``without_plugin``.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -315,7 +325,11 @@ def _write_memory(blocks: Iterable[MemoryBlock]) -> tuple[Memory, ...]:
 
 
 def _positions_of(located: LocatedResources) -> _Positions:
-    """Return PCI paths of numbers, with the real levels between them. An address could be a device's id."""
+    """Return each device's PCI path, with numbers in place of the addresses.
+
+    The PCIe level between any two devices is preserved. Real addresses are avoided, because an address can be
+    a device's id.
+    """
     numbers: dict[str, dict[str, int]] = defaultdict(lambda: defaultdict(count().__next__))
     found = {}
     for resource, there in sorted(located.items()):
@@ -490,7 +504,7 @@ class _NumberedDevices:
         return DeviceBlock(held.resource, ids, held.numa_nodes)
 
     def placed(self, groups: Iterable[DeviceGroup]) -> dict[ResourceName, dict[DeviceId, Device]]:
-        """Return the devices once all containers have taken theirs. The others get the positions left."""
+        """Return all devices, after the last ``take``. Unassigned ones get the remaining positions."""
         found: dict[ResourceName, dict[DeviceId, Device]] = {}
         for group, ids in zip(groups, self._ids, strict=True):
             taken = Counter(self._positions.get(id_, "") for id_ in ids)

@@ -1,4 +1,7 @@
-"""``/steering``: the topology that is withheld, and why no more is. Keys: docs/internals/http-api.md."""
+"""``/steering``: the devices that steering publishes without topology, and the reasons for not steering.
+
+``core.steering`` defines the terms, and docs/internals/http-api.md describes the keys.
+"""
 
 from __future__ import annotations
 
@@ -83,14 +86,18 @@ class UnsteeredPods(Record, frozen=True):
 
 
 class GateUse(Record, frozen=True):
-    """Requests for turns since the daemon's start: those of the gate, and ``forbidden`` ones.
+    """The daemon's use of the binding gate.
 
-    ``unannounced`` Allocate calls and ``overdue`` turns count only as long as they follow each other.
-    ``marked_init_containers`` names the pods that request the marker in an ordinary init container.
-    ``denied_pods`` names those that the scheduler keeps sending although they do not fit.
-    ``unmarked`` repeats those of the ``unsteered`` pods that lack the marker.
-    ``contradiction`` is the evidence that the model is wrong about the kubelet; no pod is denied meanwhile.
-    ``ignored_waits`` names the node's pods that could not wait for alignment, each with the cause.
+    ``requests`` counts the gate's ``POST /turn`` requests since the daemon's start, and ``forbidden`` those
+    of other clients.
+
+    ``unannounced`` counts consecutive Allocate calls for pods that the gate did not announce, and ``overdue``
+    counts consecutive announced pods that were not admitted in time. ``marked_init_containers`` names the
+    pods that request the marker in an ordinary init container. ``denied_pods`` names the pods that the
+    scheduler keeps sending although they do not fit. ``unmarked`` repeats those of the ``unsteered`` pods
+    that lack the marker. ``contradiction`` is the evidence that the model is wrong about the kubelet; no pod
+    is denied meanwhile. ``ignored_waits`` names the node's pods that could not wait for alignment, each with
+    the cause.
     """
 
     requests: int = 0

@@ -1,5 +1,8 @@
 """``POST /turn``: the binding gate announces a pod before the pod is bound to the daemon's node.
 
+If the daemon allows the pod, the pod's *turn* begins: until the kubelet has admitted it, the daemon publishes
+the device topology that steers it.
+
 The response has status 200 for every verdict. Other statuses: 400 for a malformed request, 403 for a client
 that is not the gate, 404 if the endpoint is off, 413 above ``MAX_REQUEST_BYTES``. The gate allows the binding
 in all of these cases. If the connection drops before the response, the daemon ends the turn.
@@ -35,9 +38,9 @@ class Verdict(StrEnum):
     SPLIT = "split"
     """Only with ``AlignmentWait.hold``: the node would split the pod now. No turn has begun."""
     BUSY = "busy"
-    """No turn could start in time, or too many pods wait. The pod gets true topology, unchecked."""
+    """No turn could start in time, or too many pods wait. The pod is neither steered nor checked."""
     UNAVAILABLE = "unavailable"
-    """A resource of the pod is not registered with the kubelet yet, or a pod to hold cannot be judged."""
+    """A resource of the pod is not registered with the kubelet yet, or a waiting pod cannot be judged."""
 
 
 class Alignment(StrEnum):
@@ -81,8 +84,8 @@ class TurnResponse(Record, frozen=True):
 
     For ``reject``, the reason is the kubelet's, such as ``TopologyAffinityError``. For ``allow``, it says why
     the pod is not ``steered``. ``numa_nodes`` is where the pod is expected; it is empty if that is unknown.
-    ``resources`` are all resources that the daemon serves: while it is away, the kubelet rejects their pods.
-    ``alignment`` is an ``Alignment``, or empty if the pod was not judged for an ``AlignmentWait``.
+    ``resources`` are the resources whose pods the kubelet rejects while the daemon is down. ``alignment`` is
+    an ``Alignment``, or empty if the pod was not judged for an ``AlignmentWait``.
     """
 
     verdict: str = Verdict.ALLOW.value

@@ -1,1 +1,1 @@
-"""Prometheus metrics; the only place that knows prometheus_client."""
+"""Prometheus metrics. No other package imports prometheus_client."""

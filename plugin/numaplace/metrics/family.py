@@ -1,4 +1,4 @@
-"""Metric families in a registry of their own; a child is found with one dictionary access."""
+"""Metric families in a private registry. A *child* is a family's series for one set of label values."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class Family(Generic[M]):
 
 
 class Families:
-    """Makes families in one registry, and keeps them."""
+    """Creates metric families in one registry, and can remove a resource's series from all of them."""
 
     def __init__(self) -> None:
         self.registry = Registry()

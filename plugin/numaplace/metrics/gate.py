@@ -34,7 +34,7 @@ class NominationResult(StrEnum):
 
 
 class IgnoredWait(StrEnum):
-    """Why a pod's label to wait for alignment could not act."""
+    """Why a pod's label to wait for alignment was ignored."""
 
     INVALID = "invalid"
     EXCLUDED = "excluded"

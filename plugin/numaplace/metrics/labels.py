@@ -5,28 +5,29 @@ from __future__ import annotations
 from enum import StrEnum
 
 FALLBACK_OUTCOME = "fallback"
-"""``outcome`` of a decision that ended in a fallback answer, beside ``PlacementOutcome``."""
+"""The ``outcome`` of a decision that ended in a fallback response. The other values are ``PlacementOutcome``.
+"""
 
 
 class FallbackReason(StrEnum):
-    """Why an answer was given with less than full knowledge, or without a decision."""
+    """Why GetPreferredAllocation responded with incomplete knowledge, or without a decision."""
 
     DEADLINE = "deadline"
-    """The time for one decision was up."""
+    """The decision missed its deadline."""
     SNAPSHOT = "snapshot"
-    """No allocation state was known yet: chosen by structure alone."""
+    """No allocation state was known yet, so the devices were chosen by their topology alone."""
     STALE = "stale"
-    """PodResources did not answer in time: the last known state decided."""
+    """PodResources did not respond in time, so the last known state was used."""
     ERROR = "error"
-    """The decision failed: our bug; the log has it."""
+    """The decision failed because of a bug in numaplace. The log has the error."""
     INVALID_REQUEST = "invalid-request"
     """The kubelet's request was invalid."""
     INVALID_ANSWER = "invalid-answer"
-    """The decision's answer did not pass the check of size, ids and must-include: our bug."""
+    """A bug in numaplace: the chosen devices failed the check of their number, ids and must-include list."""
 
 
 class Alignment(StrEnum):
-    """Where the devices of one answer are."""
+    """Whether the devices of one response share a NUMA node."""
 
     ONE_NODE = "one-node"
     """One NUMA node has all of them."""
@@ -35,11 +36,11 @@ class Alignment(StrEnum):
 
 
 class VendorRegistrationResult(StrEnum):
-    """What became of a registration of a vendor's device plugin with us."""
+    """The result of a vendor plugin's registration with numaplace."""
 
     ACCEPTED = "accepted"
     PARKED = "parked"
-    """It is answered and not used: another one serves the resource, or nobody wants it."""
+    """It is acknowledged but not used: another plugin serves the resource, or the resource is not relayed."""
     REFUSED = "refused"
     """It was malformed."""
 
@@ -55,14 +56,14 @@ class Omission(StrEnum):
 
 
 class RegistrationResult(StrEnum):
-    """How a registration with the kubelet went."""
+    """The result of a registration with the kubelet."""
 
     ACCEPTED = "accepted"
     FAILED = "failed"
 
 
 class ReloadResult(StrEnum):
-    """How a reload of the configuration went."""
+    """The result of a configuration reload."""
 
     ACCEPTED = "accepted"
     REFUSED = "refused"
@@ -75,7 +76,7 @@ class HandoverState(StrEnum):
     WAITING = "waiting"
     """Another daemon serves the node."""
     UNLOCKED = "unlocked"
-    """It serves without its locks, so its next upgrade has a gap."""
+    """The daemon serves without holding its locks, so its next upgrade interrupts the service."""
 
 
 class RejectionResult(StrEnum):
@@ -89,38 +90,38 @@ class RejectionResult(StrEnum):
     UNKNOWN = "unknown"
     """The kubelet's configuration or state is not fully known."""
     SUPPRESSED = "suppressed"
-    """Its controller has had its share of Events, or too many pods wait."""
+    """The pod's controller has reached its limit of Events, or too many pods wait for an explanation."""
 
 
 class TopologyWrite(StrEnum):
-    """What became of a write of the NodeResourceTopology object."""
+    """The result of a write of the NodeResourceTopology object."""
 
     WRITTEN = "written"
     FAILED = "failed"
     OTHER_PRODUCER = "other-producer"
-    """Somebody else writes it, too: numaplace has stopped."""
+    """Another program also writes the object, so numaplace has stopped."""
 
 
 class SteeringFailure(StrEnum):
-    """Why all topology was published."""
+    """Why steering failed, and published all devices with their true topology."""
 
     DEADLINE = "deadline"
-    """The time for one Allocate was up."""
+    """An Allocate call missed its deadline."""
     NO_LIST = "no-list"
-    """PodResources did not answer in time, or has been silent too long."""
+    """PodResources did not respond in time, or has been unavailable for too long."""
     UNDELIVERED = "undelivered"
-    """The kubelet did not take a list in time."""
+    """The kubelet did not apply a device list in time."""
     ALIGNMENT = "alignment"
-    """Devices were hidden from a container that had been placed before."""
+    """Devices lost their topology after the Topology Manager had placed a container on their NUMA node."""
     ERROR = "error"
-    """Our bug; the log has it."""
+    """A bug in numaplace. The log has the error."""
 
 
 class SteeredEffect(StrEnum):
-    """What withheld topology did to a grant."""
+    """The effect of steering on the devices of one Allocate call."""
 
     CHANGED = "changed"
-    """Other NUMA nodes than the kubelet would have taken."""
+    """They are on other NUMA nodes than the kubelet alone would have chosen."""
     SAME = "same"
 
 
@@ -131,7 +132,8 @@ API_CODES = frozenset(
         "400", "401", "403", "404", "409", "410", "422", "429", "500", "502", "503", "504",
     }
 )  # fmt: skip
-"""HTTP statuses of the API server, and our codes for no answer, an unreadable one, and no credentials."""
+"""The API server's HTTP statuses, and our codes for a missing or unreadable response or missing credentials.
+"""
 METHODS = frozenset({"List", "Get", "GetAllocatableResources", "ListPods"})
 CODES = frozenset(
     {
@@ -140,11 +142,12 @@ CODES = frozenset(
         "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED", "DECODE", "TOO_LARGE",
     }
 )  # fmt: skip
-"""gRPC's codes and ``DECODE``. Other codes of a peer count as ``OTHER``: labels stay bounded."""
+"""gRPC's codes and our own two. Any other code counts as ``OTHER``, so that the label's values are bounded.
+"""
 
 
 class TurnOutcome(StrEnum):
-    """The result of a request for a turn: a verdict, or why there is none."""
+    """The result of the binding gate's ``POST /turn``: a verdict, or why there is none."""
 
     STEERED = "steered"
     ALLOW = "allow"
@@ -159,7 +162,7 @@ class TurnOutcome(StrEnum):
 
 
 class TurnEnd(StrEnum):
-    """How a turn ended."""
+    """How a turn ended. A turn is the admission of a pod that the binding gate has announced."""
 
     ADMITTED = "admitted"
     GONE = "gone"

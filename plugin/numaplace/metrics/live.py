@@ -1,7 +1,7 @@
 """Metrics that are read from the newest snapshot when they are scraped.
 
-Giving them a new snapshot costs one assignment, so an admission pays nothing for them, and series of
-resources that are gone go with the snapshot that had them.
+Passing them a new snapshot is one assignment, so they add no time to an admission. The series of a resource
+disappear as soon as a snapshot no longer has that resource.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ _PER_NODE = (
 class SnapshotCollector(Collector):
     """Collects from ``snapshot`` and ``cluster_connected``; while they are ``None``, there are no samples.
 
-    The scrape runs in another thread than the event loop: the snapshot is immutable and taken once.
+    A scrape runs outside the event loop's thread. That is safe, because it reads the reference to the
+    immutable snapshot only once.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:

@@ -1,4 +1,4 @@
-"""All metrics of the daemon, with a registry of their own. Reference: ``docs/metrics.md``."""
+"""All metrics of the daemon, in a private registry. Reference: ``docs/metrics.md``."""
 
 from __future__ import annotations
 
@@ -201,7 +201,7 @@ class Metrics:
         duration_seconds: float,
         degraded: FallbackReason | None = None,
     ) -> None:
-        """Count a decision; ``degraded`` says what it did not know."""
+        """Count a decision. ``degraded`` is the reason if it was made with incomplete knowledge."""
         if degraded is not None:
             self._fallbacks.at(resource, degraded).inc()
         self._decisions.at(resource, strategy, outcome).inc()
@@ -219,7 +219,7 @@ class Metrics:
         self._variables_omitted.at(reason).inc()
 
     def set_paired(self, counts: Mapping[Level, int]) -> None:
-        """Set how many containers have their farthest pair at each level."""
+        """Set the number of containers at each PCIe level, judged by their farthest pair of GPU and NIC."""
         by_label = Counter[str]()
         for level, count in counts.items():
             by_label[level.label] += count
@@ -230,7 +230,7 @@ class Metrics:
         self._vendor_choices.at(resource, result).inc()
 
     def vendor_registered(self, resource: ResourceName | None, result: VendorRegistrationResult) -> None:
-        """Count a registration; ``None`` for a name that is not one of ours."""
+        """Count a registration. ``resource`` is ``None`` if it is not one of numaplace's resources."""
         self._vendor_registrations.at(OTHER if resource is None else resource, result).inc()
 
     def set_vendor_connected(self, resource: ResourceName, *, connected: bool) -> None:
@@ -288,7 +288,7 @@ class Metrics:
         self._devices.at(resource, "unhealthy").set(unhealthy)
 
     def set_scan(self, resource: ResourceName, *, left_out: int, matched_nothing: bool, failed: bool) -> None:
-        """Set the results of the last scan besides the devices."""
+        """Set the results of the last device scan. ``set_devices`` sets the numbers of devices."""
         self._left_out.at(resource).set(left_out)
         self._unmatched.at(resource).set(int(matched_nothing))
         self._scan_failed.at(resource).set(int(failed))
@@ -356,7 +356,7 @@ class Metrics:
             self._handover.at(one).set(int(one is state))
 
     def follow_watchdog(self, last_kill_seconds: Callable[[], float]) -> None:
-        """Call the function in each ``render``: in a handover, the other daemon may be killed later."""
+        """Read the last kill's time at each scrape, because a handover's other daemon may be killed later."""
         self._watchdog_kill.set_function(last_kill_seconds)
 
     def set_inotify(self, *, available: bool) -> None:

@@ -11,7 +11,7 @@ from prometheus_client.registry import Collector
 from numaplace.metrics.family import PREFIX, Families
 
 PINNED = "pinned"
-"""``result`` of a container that was pinned; all others say why not (``core.pinning.follow.LeftAlone``)."""
+"""The ``result`` of a pinned container. The other values say why not (``core.pinning.follow.LeftAlone``)."""
 
 
 class Inactive(StrEnum):
@@ -22,7 +22,7 @@ class Inactive(StrEnum):
 
 
 class NriMetrics:
-    """Methods are called on the event loop."""
+    """The metrics of NRI. Its methods are called on the event loop."""
 
     def __init__(self, families: Families) -> None:
         self._live = _LiveCollector()
@@ -50,11 +50,11 @@ class NriMetrics:
         self._fallbacks.inc()
 
     def set_connected(self, *, connected: bool | None) -> None:
-        """Set whether the container runtime is connected; ``None``: it is not to be."""
+        """Set whether the container runtime is connected; ``None`` if NRI is not used."""
         self._live.connected = connected
 
     def set_cpus(self, cpus: Mapping[int, tuple[int, int]]) -> None:
-        """Set how many CPUs of each NUMA node are shared and exclusive; empty where none can be exclusive."""
+        """Set the numbers of shared and exclusive CPUs by NUMA node; empty if no CPU can be exclusive."""
         self._live.cpus = cpus
 
     def set_inactive(self, reasons: Mapping[Inactive, bool]) -> None:

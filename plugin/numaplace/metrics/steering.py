@@ -1,4 +1,7 @@
-"""Metrics of steering. What is withheld is set at each scrape; the rest is counted as it happens."""
+"""Metrics of steering, which *withholds* topology: it publishes some devices without their NUMA nodes.
+
+The gauges are set at each scrape, and the counters as events happen. ``core.steering`` defines the terms.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,17 @@ from numaplace.metrics.family import PREFIX, Families, Family
 from numaplace.metrics.labels import SteeredEffect, SteeringFailure, TurnEnd, TurnOutcome
 
 STEERS = "withheld"
-"""``outcome`` of a decision that withholds something; all others are a reason (``Reason``)."""
+"""The ``outcome`` of a decision that withholds topology. All other values are a ``Reason``."""
 
 DeviceCounts = Mapping[ResourceName, Mapping[int, int]]
-"""By resource and NUMA node, how many devices show no topology."""
+"""The number of devices that are published without topology, by resource and NUMA node."""
 
 
 class SteeringMetrics:
-    """Methods are called on the event loop. GetPreferredAllocation also adds to ``score_selections``."""
+    """The metrics of steering. Its methods are called on the event loop.
+
+    ``score_selections`` is shared: GetPreferredAllocation also adds to that counter.
+    """
 
     def __init__(self, families: Families, *, score_selections: Family[Counter]) -> None:
         self._score_selections = score_selections
@@ -87,7 +93,7 @@ class SteeringMetrics:
         self._trips.inc()
 
     def set_state(self, withheld: DeviceCounts, *, breaker_open: bool | None) -> None:
-        """Set what is withheld now; ``breaker_open`` is ``None`` where steering is off."""
+        """Set the gauges. ``breaker_open`` is ``None`` if steering is off."""
         self._live.withheld, self._live.breaker_open = withheld, breaker_open
 
 
