@@ -1,4 +1,5 @@
 """``numaplace doctor``: examines a node once, and reports its problems.
 
-``collect`` reads files, sockets and endpoints into ``facts.Facts``. Each check is a pure function of them.
+``collect`` reads files, sockets and endpoints into ``facts.Facts``. Each check is a pure function of these
+facts.
 """

@@ -1,7 +1,7 @@
 """The objects that ``kubectl numaplace doctor`` collects, and passes to the ``doctor`` of each node.
 
-A daemon may not list Nodes, policies or webhooks, so the plugin reads them with its user's credentials. It
-sends only names and requests. Each line has a keyword and a value::
+A daemon may not list Nodes, policies or webhooks, so the kubectl plugin reads them with its user's
+credentials. It sends only names and requests. Each line has a keyword and a value::
 
     node worker-1
     daemon worker-1
@@ -13,8 +13,9 @@ sends only names and requests. Each line has a keyword and a value::
     probe Error from server: admission webhook "gate.numaplace.io" denied the request: numaplace gate: ok
     unread validating
 
-The plugin itself finds the stranded plugins and their unused policies, because its ``cleanup`` has to repair
-them when no daemon is left. ``doctor.rollout`` describes further lines.
+A device plugin is *stranded* if it is redirected to register with numaplace, and no daemon relays it. The
+kubectl plugin itself finds these and their unused policies, because its ``cleanup`` has to repair them when
+no daemon is left. ``doctor.rollout`` describes further lines.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ class Policies:
 
 @dataclass(frozen=True, slots=True)
 class ClusterObjects:
-    """The plugin's view of the cluster. If its user named nodes, other nodes' faults are left out."""
+    """The kubectl plugin's view of the cluster. If its user named nodes, other nodes' faults are left out."""
 
     node: str
     """The node whose ``doctor`` gets these objects."""
@@ -65,7 +66,7 @@ class ClusterObjects:
     stranded: tuple[str, ...]
     """``NODE: NAMESPACE/POD`` of each device plugin that is redirected to numaplace, and not relayed."""
     not_handed_back: tuple[str, ...]
-    """The same for each plugin whose devices a killed daemon has taken from its node."""
+    """``NODE: NAMESPACE/POD`` of each plugin whose devices were lost when an attached daemon was killed."""
     unused_redirections: tuple[str, ...]
     """The chart's policies that redirect plugins to a DaemonSet that is gone, or has no relay."""
     mutating: Policies
@@ -85,7 +86,7 @@ class ClusterObjects:
     unserved: frozenset[str]
     """Each ``Listing`` whose kind the API server does not have."""
     unknown_keywords: tuple[str, ...]
-    """The keywords of a newer plugin."""
+    """The keywords that this version does not know, which a newer kubectl plugin may send."""
 
 
 def parse_cluster_objects(text: str, *, source: str) -> ClusterObjects:

@@ -1,4 +1,4 @@
-"""Reads a node's state once."""
+"""Reads a node's files, sockets and endpoints once, and returns them as ``Facts`` for doctor's checks."""
 
 from __future__ import annotations
 
@@ -67,11 +67,12 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProbeOptions:
-    """What to examine, and with what. ``sources`` has the device source of each configured resource.
+    """The inputs of ``collect``. ``sources`` has the device source of each configured resource.
 
-    ``kubelet_file`` and ``kubelet_folder`` are the user's paths of the kubelet's configuration.
-    ``clock`` is monotonic, in seconds. ``own_procfs`` is that of this process's PID namespace, whatever
-    ``config.host.procfs`` shows. ``open_inotify`` raises ``OSError`` when no instance can be created.
+    ``kubelet_file`` and ``kubelet_folder`` are the kubelet's configuration file and drop-in directory, if the
+    user named them. ``clock`` is monotonic, in seconds. ``own_procfs`` is the procfs of this process's PID
+    namespace, which ``config.host.procfs`` need not be. ``open_inotify`` raises ``OSError`` when no instance
+    can be created.
     """
 
     config: Config
@@ -88,7 +89,10 @@ class ProbeOptions:
 
 
 async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
-    """Read everything once; never raises for what the node shows. ``env`` leads to the API server."""
+    """Read everything once. A fault of the node becomes a fact, and raises no exception.
+
+    ``env`` has the variables that locate the API server.
+    """
     config = options.config
     folder = config.kubelet.device_plugin_directory
     scans = {
@@ -145,7 +149,8 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
 async def _kubelet(options: ProbeOptions, env: Mapping[str, str]) -> tuple[KubeletFact, str]:
     """Return the kubelet's configuration, and where its file differs from configz.
 
-    A file is examined if the user named it, or if the kubelet runs with it or will at its next start.
+    The file is preferred to configz if the user named it, if it agrees with configz, or if it has changed or
+    is invalid, which matters at the kubelet's next start.
     """
     look = partial(
         look_at_configuration,
@@ -185,7 +190,7 @@ def look_at_configuration(
 
 
 def _state_files(config: Config) -> StateFiles:
-    """Read them in the kubelet's root directory, which is also the parent of ``pod-resources``."""
+    """Read the managers' state files in the kubelet's root directory, the parent of ``pod-resources``."""
     root, distribution = (
         config.kubelet.pod_resources_socket.parent.parent,
         distribution_of(config.host.procfs),
@@ -267,16 +272,17 @@ async def _pods_api(options: ProbeOptions) -> PodsApiFact | None:
 
 
 async def _calls(client: PodResources, socket: SocketFact, options: ProbeOptions) -> PodResourcesFact:
-    """Make four calls: the kubelet lets bursts of 10 through, shared by all clients of the node.
+    """Call GetAllocatableResources, List and Get, once each.
 
-    The first call also connects, so List is timed second.
+    The kubelet allows bursts of only 10 calls, shared by all clients of the node. The first call also
+    connects, so List comes second, to be timed alone.
     """
     limit = options.timeout_seconds
     allocatable, capacity = await _timed(options.clock, client.allocatable(timeout_seconds=limit))
     listed, pods = await _timed(options.clock, client.list(timeout_seconds=limit))
     get, got = None, None
     if pods:
-        # For a pod that it has, only a kubelet with Get switched off has no answer.
+        # The kubelet has just listed this pod, so Get fails only if it is disabled.
         pod = pods[0]
         get, got = await _timed(options.clock, client.get(pod.namespace, pod.name, timeout_seconds=limit))
     return PodResourcesFact(

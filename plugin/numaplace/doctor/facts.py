@@ -1,4 +1,4 @@
-"""What was found on a node. Values only: a fact does not say whether it is good or bad."""
+"""The facts that doctor has collected on a node. They are plain values, which the checks judge."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from numaplace.metrics.parse import Sample
 
 
 class PathKind(StrEnum):
-    """What is at a path. ``denied``: unknown, permission is missing."""
+    """The type of the file at a path. ``denied`` means that it is unknown for lack of permission."""
 
     MISSING = "missing"
     DENIED = "denied"
@@ -42,7 +42,7 @@ class PathKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class SocketFact:
-    """A unix socket. ``error`` is the system's text when connecting failed; empty: it has a listener.
+    """A Unix socket. ``error`` is the system's message if connecting failed, and is otherwise empty.
 
     ``process`` is the listener's name, empty when it is in another PID namespace or gone.
     """
@@ -60,7 +60,7 @@ class SocketFact:
 
 @dataclass(frozen=True, slots=True)
 class FolderFact:
-    """A folder of sockets. ``writable`` and ``read_only`` (the mount) are for this process."""
+    """A directory of sockets. ``writable`` and ``read_only`` (its mount) apply to this process."""
 
     path: Path
     kind: PathKind = PathKind.MISSING
@@ -88,9 +88,10 @@ class CallFact:
 
 @dataclass(frozen=True, slots=True)
 class PodResourcesFact:
-    """The PodResources API. Calls are None when not made: no socket, or (``get``) no pod to ask for.
+    """The results of calling the PodResources API.
 
-    ``got``: Get returned a pod that List has.
+    A call is ``None`` if it was not made, because there is no socket or, for ``get``, no pod to request.
+    ``got`` is true if Get returned a pod that List has.
     """
 
     socket: SocketFact
@@ -104,7 +105,7 @@ class PodResourcesFact:
 
 @dataclass(frozen=True, slots=True)
 class PodsApiFact:
-    """The Pods API. ``call`` is None when nobody listens."""
+    """The result of calling the Pods API. ``call`` is ``None`` if the socket has no listener."""
 
     socket: SocketFact
     call: CallFact | None = None
@@ -113,7 +114,10 @@ class PodsApiFact:
 
 @dataclass(frozen=True, slots=True)
 class ScanFact:
-    """One scan of a resource's source, and what sysfs says (``numa_node``) of devices without a NUMA node."""
+    """One scan for a resource's devices.
+
+    ``raw_numa`` has the content of sysfs's ``numa_node`` for each device without a NUMA node.
+    """
 
     scan: Scan
     raw_numa: Mapping[DeviceId, str] = field(default_factory=dict)
@@ -143,7 +147,7 @@ class DaemonFact:
 
 @dataclass(frozen=True, slots=True)
 class LimitsFact:
-    """The system's limits; None where procfs does not show them. ``inotify_error``: why there is none."""
+    """The system's limits, or ``None`` if unknown. ``inotify_error`` says why inotify is unavailable."""
 
     inotify_instances: int | None = None
     inotify_watches: int | None = None
@@ -153,9 +157,10 @@ class LimitsFact:
 
 @dataclass(frozen=True, slots=True)
 class PositionsFact:
-    """The positions of the kubelet's allocatable devices, and what is unknown about those of GPUs and NICs.
+    """Where the kubelet's allocatable devices are on the PCI bus, and what is unknown about GPUs and NICs.
 
-    ``without_numa_node`` has the value of ``numaFrom`` that would help each resource; empty if none would.
+    ``flat_bus`` is true if a hypervisor hides the PCI tree. ``without_numa_node`` has, for each resource that
+    lacks NUMA nodes, the value of ``numaFrom`` that would find them; it is empty if none would.
     """
 
     flat_bus: bool = False
@@ -165,13 +170,16 @@ class PositionsFact:
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """Everything that was seen. ``daemon`` is None when ``http.address`` is off, ``pods_api`` without one.
+    """All facts about a node.
 
-    ``kubelet_program`` is the version of the kubelet's program, empty where its process is not visible.
-    ``cpu_topology`` is None where a kubelet would find no CPUs. ``memory`` has bytes by NUMA node.
-    ``pci_bus`` and ``numa_shown``: whether sysfs shows a PCI bus, and NUMA nodes. ``registry`` is the folder
-    of the kubelet's plugin watcher, where some plugins have their sockets instead. ``nri_socket`` is what is
-    in the place of the container runtime's: it is not connected to, as that would be a plugin.
+    ``daemon`` is ``None`` if ``http.address`` is off, and ``pods_api`` if no socket is configured for it.
+    ``kubelet_program`` is the version of the kubelet's program, or empty if its process is not visible.
+    ``cpu_topology`` is ``None`` if a kubelet would find no CPUs. ``memory`` has bytes by NUMA node.
+    ``numa_shown`` is true if sysfs shows NUMA nodes.
+
+    ``folder`` is the kubelet's device-plugin directory. ``registry`` is the directory of its plugin watcher,
+    where some plugins have their sockets instead. ``nri_socket`` is only the file type of the container
+    runtime's socket: doctor does not connect, because the runtime would take it for a plugin.
     """
 
     config: Config
@@ -182,11 +190,11 @@ class Facts:
     kubelet: KubeletFact
     topology: NumaTopology
     kubelet_differences: str = ""
-    """Where the running kubelet contradicts its file; ``kubelet`` is then from configz."""
+    """How the running kubelet differs from its file. If it does, ``kubelet`` is from configz."""
     kubelet_program: str = ""
     node_name: str = ""
     left_plugins: Mapping[AttachRecord, Plugin] = field(default_factory=dict)
-    """The plugins that numaplace has left without handing their resources back."""
+    """The plugins to which a daemon was attached, and whose resources it has not handed back to them."""
     further_streams: tuple[AttachRecord, ...] = ()
     cluster_objects: ClusterObjects | None = None
     """Known only if ``kubectl numaplace`` runs the command."""

@@ -1,4 +1,4 @@
-"""What a check finds."""
+"""The result of a check: a finding, with its severity."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from enum import StrEnum
 
 
 class Level(StrEnum):
-    """Severity. ``unknown``: could not be read from here, which is not a problem by itself."""
+    """The severity. ``unknown`` means that doctor could not read something, which is no problem by itself."""
 
     OK = "ok"
     UNKNOWN = "unknown"
@@ -21,8 +21,8 @@ class Finding:
     """One finding, in sentences for people. ``check`` is filled in by ``checks.table.examine``.
 
     ``code`` names the condition within its check, whatever the level; codes are stable across releases.
-    ``detail`` is the evidence, ``advice`` what to do (empty: nothing). ``sets_kubelet``: it is a setting of
-    the kubelet; ``examine`` adds how that is changed on this node.
+    ``detail`` is the evidence, and ``advice`` is the remedy, if one is needed. ``sets_kubelet`` is true if
+    the advice changes a kubelet setting; ``examine`` then adds how to do that on this node's distribution.
     """
 
     level: Level
@@ -55,5 +55,5 @@ class Finding:
 
 
 def is_ok(findings: Iterable[Finding]) -> bool:
-    """Return whether there is no problem; warnings and what is unknown are allowed."""
+    """Return whether no finding is a ``problem``. Warnings and ``unknown`` findings are allowed."""
     return all(finding.level is not Level.PROBLEM for finding in findings)

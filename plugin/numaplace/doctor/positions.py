@@ -1,4 +1,4 @@
-"""Reads what is unknown about the devices' positions, by the same rules as ``assess`` and ``report``."""
+"""Locates the kubelet's devices on the PCI bus, by the same rules as ``assess`` and ``report``."""
 
 from __future__ import annotations
 

@@ -10,9 +10,9 @@ objects and writes these lines::
     daemon-pod worker-1 numaplace/numaplace/main app,cpu=250m,memory=96Mi pod overhead limits,memory=256Mi
     strategy numaplace/numaplace RollingUpdate 1
 
-Each pod that has not ended has a line ``requests``, also a daemon's. ``daemon-pod`` adds its namespace,
-DaemonSet and Helm release. ``strategy`` has a DaemonSet's update strategy and ``maxSurge``. In the example,
-650m of CPU are unrequested, so a second daemon fits.
+Each pod that has not ended has a ``requests`` line, including a daemon's pod. ``daemon-pod`` adds the
+daemon's namespace, DaemonSet and Helm release. ``strategy`` has a DaemonSet's update strategy and
+``maxSurge``. In the example, 650m of CPU are unrequested, so a second daemon fits.
 """
 
 from __future__ import annotations
@@ -61,7 +61,8 @@ class Rollout:
     def lacking(self, *, cpu_millis: int | None = None) -> list[ResourceName]:
         """Return the resources that a second daemon would lack.
 
-        A new CPU request has to fit beside the present daemon, and in later rollouts beside itself.
+        ``cpu_millis`` is a new CPU request for the daemon. It has to fit beside the present daemon, and in
+        later rollouts beside a daemon with the same new request.
         """
         if self.free is None:
             return []
@@ -116,7 +117,7 @@ def _daemon(node: str, names: str, parts: Sequence[str]) -> DaemonPod:
 
 
 def _requests(words: Sequence[str]) -> Amounts:
-    """Return a pod's requests as the scheduler counts them, with its place among the node's pods."""
+    """Return a pod's requests as the scheduler counts them, including 1 of the resource ``pods``."""
     parts = list(map(_part, words))
     pod = Pod(
         uid=PodUid(""),

@@ -18,7 +18,7 @@ CONFIGZ_SECONDS = 10.0
 
 
 async def read_configz(config: Config, env: Mapping[str, str]) -> KubeletFact:
-    """Return the node's configz, or the problem; neither where the API server is not used."""
+    """Return the kubelet's configz, or the problem with reading it; neither if the API server is not used."""
     name = env.get(NODE_NAME_ENV)
     if not name or config.cluster.enabled is ClusterMode.OFF:
         return KubeletFact()

@@ -1,8 +1,8 @@
-"""Examines sockets and their folders without sending anything to the listeners.
+"""Examines sockets and their directories without sending anything to the listeners.
 
 A second ListAndWatch takes the health events away from some vendors' plugins, and a Register changes the
-kubelet's state. So a socket is connected to and closed again: the kernel then shows that there is a listener,
-and who (``SO_PEERCRED`` holds the process that called listen).
+kubelet's state. So doctor only connects to a socket and closes it again. That shows whether there is a
+listener, and ``SO_PEERCRED`` names the process that called ``listen``.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def look_at_socket(path: Path, *, procfs: Path) -> SocketFact:
 
 
 def look_at_folder(path: Path, *, procfs: Path) -> FolderFact:
-    """Return the folder and the sockets in it, sub-folders not included."""
+    """Return the directory and the sockets in it, without those in subdirectories."""
     kind = kind_of(path)
     if kind is not PathKind.DIRECTORY:
         return FolderFact(path, kind)

@@ -1,4 +1,4 @@
-"""Names vendors' device plugins, and advises how to redirect them."""
+"""Names vendors' device plugins, and advises how to redirect them: to make them register with numaplace."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from numaplace.doctor.cluster_objects import Listing
 from numaplace.doctor.facts import Facts
 
 EXAMPLE_POLICY = "numaplace-redirect-vendor-plugins"
-"""The policy of docs/examples/redirect-vendor-plugins.yaml, which redirects the nodes with a label."""
+"""The policy of docs/examples/redirect-vendor-plugins.yaml, which redirects the plugins on labelled nodes."""
 WITHOUT_REDIRECTION = "let the kubelet align these devices with topologyManagerPolicy: best-effort"
 
 _MOUNT = "/var/lib/kubelet/device-plugins"
@@ -23,7 +23,10 @@ def restart_command(facts: Facts, plugin: KnownPlugin | None = None) -> str:
 
 
 def how_to_exclude(facts: Facts, resource: ResourceName) -> str:
-    """Return how to leave a resource to its plugin. With an entry, it would wait for a redirection."""
+    """Return how to leave a resource to its plugin.
+
+    An entry in ``resources`` has to go too, or numaplace would keep waiting for the plugin to be redirected.
+    """
     if any(one.name == resource for one in facts.config.resources):
         return "remove its entry from resources, and add it to relay.exclude"
     return "add it to relay.exclude"
@@ -32,8 +35,8 @@ def how_to_exclude(facts: Facts, resource: ResourceName) -> str:
 def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
     """Return the smallest change that makes the plugin register with the relay.
 
-    That depends on the API server's admission policies, of which the kubelet's version says nothing. A change
-    of the plugin's DaemonSet is the last resort, because it affects all nodes and outlives the release.
+    That depends on the API server's admission policies, which the kubelet's version does not reveal. A change
+    of the plugin's DaemonSet is the last resort, because it affects all nodes and outlives the Helm release.
     """
     if plugin is None:
         return _on_all_nodes(_VOLUME, facts)

@@ -1,1 +1,1 @@
-"""One file per subject, each with functions from ``facts.Facts`` to findings; ``table`` lists them."""
+"""doctor's checks, one module per subject. Each turns ``facts.Facts`` into findings; ``table`` lists them."""

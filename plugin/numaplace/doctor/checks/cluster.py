@@ -1,4 +1,4 @@
-"""The API server, as the running daemon sees it: doctor itself does not call it.
+"""Checks the daemon's access to the API server, by the daemon's metrics. doctor makes no call here.
 
 Placement works without it, so no finding here is a ``problem``.
 """
@@ -27,7 +27,7 @@ _LOOK = "see the API server's response in the daemon's log"
 
 
 def cluster(facts: Facts) -> Iterator[Finding]:
-    """Yield what the daemon reads and writes at the API server; nothing if the daemon cannot be reached."""
+    """Yield findings on the daemon's reads and writes; nothing if the daemon cannot be reached."""
     mode, seen = facts.config.cluster.enabled, facts.daemon
     if mode is ClusterMode.OFF:
         yield Finding.ok("api-server-not-used", "the API server is not used", "cluster.enabled is false")

@@ -1,6 +1,7 @@
-"""Exclusive CPUs under the Topology Manager policy ``none``: beside the devices or not, and in scores.
+"""Checks the kubelet's exclusive CPUs under the Topology Manager policy ``none``.
 
-The numbers are in ``docs/internals/results.md``, "VF pods".
+The CPUs may be on another NUMA node than the devices, and they may make ``least-allocated`` spread the
+devices less evenly. ``docs/internals/results.md``, "VF pods", has measurements.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ STATIC = "static"
 
 
 def cpus_beside_devices(config: Config, settings: KubeletSettings) -> Iterator[Finding]:
-    """Yield what a static CPU manager without alignment means for this configuration."""
+    """Yield findings if the static CPU manager assigns CPUs without regard to numaplace's devices."""
     if settings.policy != PolicyName.NONE or settings.cpu_policy != STATIC or not config.serves:
         return
     yield _apart(config)

@@ -1,4 +1,4 @@
-"""The running daemon, by what its pages say."""
+"""Checks the running daemon, by its ``/readyz`` and ``/metrics`` endpoints."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ from numaplace.metrics.labels import HandoverState
 STALE_SECONDS = 60.0
 FILES_SHARE = 0.8
 LEAST_STARVED, STARVED_SHARE = 3, 0.05
-"""Fewer starved decisions, in number or as a share of all, may come from a short pause of the machine."""
+"""The least number and share of decisions that waited for a CPU for which doctor warns.
+
+Fewer may come from a short pause of the machine.
+"""
 
 
 def daemon(facts: Facts) -> Iterator[Finding]:

@@ -1,4 +1,4 @@
-"""Declared requests that are larger than this node: steering still takes them into account."""
+"""Finds entries of ``steering.requests`` that exceed this node. Steering still takes them into account."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from numaplace.doctor.findings import Finding
 def too_large(requests: Sequence[Mapping[ResourceName, int]], capacity: Allocatable) -> Iterator[Finding]:
     """Yield the requests for more than the whole node has.
 
-    CPUs and memory are checked where the kubelet allocates them by NUMA node: elsewhere it reports none.
+    CPUs and memory are checked only if the kubelet allocates them by NUMA node, because it does not report
+    them otherwise.
     """
     has = amounts_in(capacity)
     for number, request in enumerate(requests):

@@ -1,4 +1,4 @@
-"""The devices of each configured resource: found, left out, healthy, and known to the kubelet."""
+"""Checks which devices of each configured resource are found, excluded, healthy and known to the kubelet."""
 
 from __future__ import annotations
 
@@ -62,7 +62,10 @@ _ADVICE = (
     ),
     (r"rdma: it has no RDMA device", "load the RDMA driver (irdma, mlx5_ib), or remove rdma: true"),
 )
-"""Reasons of the sources that hint at a fault, and what to do; other reasons are the selectors' choice."""
+"""The reasons for excluding a device that suggest a fault, each with its remedy.
+
+Any other reason means that the selectors exclude the device on purpose.
+"""
 
 
 def devices(facts: Facts) -> Iterator[Finding]:
@@ -97,7 +100,7 @@ def _found(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Fin
     placeless = tuple(f"{device.id}: NUMA node " for device in scan.devices if not device.nodes)
     for warning in scan.warnings:
         if warning.startswith(placeless) or warning in facts.topology_file_problems:
-            continue  # reported once, elsewhere
+            continue  # reported by another finding
         yield Finding.warning(
             "scan-warning",
             f"{resource}: {warning}",
@@ -168,7 +171,7 @@ def _unhealthy(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator
 
 
 def allocatable_ids(facts: Facts, resource: ResourceName) -> set[DeviceId]:
-    """Return the ids that the kubelet reports as allocatable; empty when it does not answer."""
+    """Return the ids that the kubelet reports as allocatable; empty if it does not respond."""
     capacity = facts.pod_resources.capacity
     return ids_by_resource(() if capacity is None else capacity.devices).get(resource, set())
 
@@ -193,7 +196,10 @@ def _shared(facts: Facts) -> Iterator[Finding]:
 
 
 def _device_info(facts: Facts) -> Iterator[Finding]:
-    """Go by the daemon's metric where there is one: this process may have other mounts and permissions."""
+    """Check that the device-info files can be written.
+
+    The daemon's metric is preferred, because this process may have other mounts and permissions.
+    """
     samples = facts.daemon.values("numaplace_device_info_failed") if facts.daemon else ()
     if samples:
         failing = [sample.labels.get("resource", "") for sample in samples if sample.value]
@@ -225,7 +231,7 @@ def _flat_bus(facts: Facts) -> Iterator[Finding]:
 
 
 def _unpairable(facts: Facts) -> Iterator[Finding]:
-    """Find devices that are to be paired, but have no PCI path."""
+    """Find GPUs and NICs that should be paired by their distance on the PCI bus, but have no PCI path."""
     config, resources = facts.config, _located(facts)
     kinds = kinds_of(resources)
     configured = {resource.name for resource in config.resources}
@@ -238,7 +244,8 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
         count = f"{resource}: {len(ids)} of {counted(len(every), 'device')} cannot be located on the PCI bus"
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"
         partners = config.closeness.partners_of(resource, kinds).keys() & resources.keys()
-        # A daemon that serves nothing observes, and its estimates would lack these pairs.
+        # A daemon that serves no resource only observes. It is warned too, because its estimates would lack
+        # these pairs.
         if partners and (not served or served & {resource, *partners}):
             yield Finding.warning(
                 "pci-path-unknown",
@@ -260,7 +267,7 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
 
 
 def _located(facts: Facts) -> LocatedResources:
-    """Return the kubelet's resources and the scanned ones. As in the daemon, a source's PCI paths win."""
+    """Return the kubelet's resources and the scanned ones. As in the daemon, scanned PCI paths win."""
     found = dict(sorted(facts.positions.located.items()))
     for resource, fact in facts.scans.items():
         if fact.scan.devices:

@@ -1,4 +1,4 @@
-"""Devices of ResourceClaims, as the daemon sees them. No pod fails over them, so nothing is a problem."""
+"""Checks the daemon's view of DRA devices. No fault here fails a pod, so no finding is a ``problem``."""
 
 from __future__ import annotations
 

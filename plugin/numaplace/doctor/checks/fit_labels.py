@@ -1,4 +1,7 @@
-"""The Node's fit labels, as the daemon reports them. They only rank nodes, so no finding is a ``problem``."""
+"""Checks the Node's fit labels, which tell the scheduler what still fits on one NUMA node.
+
+The labels only rank nodes, so no finding is a ``problem``.
+"""
 
 from __future__ import annotations
 

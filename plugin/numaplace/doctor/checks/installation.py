@@ -1,7 +1,9 @@
 """The parts of an installation outside the daemon: redirected plugins, the gate, fit labels and policies.
 
-Their objects come from ``kubectl numaplace doctor`` (``doctor.cluster_objects``); without it, this check has
-no findings. A node without a daemon has no report of its own, so its faults are in every other report.
+A plugin is *redirected* if it registers with numaplace instead of the kubelet, and *stranded* if no daemon
+then relays it. The objects come from ``kubectl numaplace doctor`` (``doctor.cluster_objects``); without that
+command, this check has no findings. A node without a daemon has no report of its own, so its faults appear in
+the reports of all other nodes.
 """
 
 from __future__ import annotations
@@ -49,7 +51,7 @@ def installation(facts: Facts) -> Iterator[Finding]:
 
 
 def _unreadable(unread: list[tuple[str, str]]) -> Finding:
-    """Take pairs of a kind of objects and the subject for which it is needed."""
+    """Return the finding for objects that could not be listed. ``unread`` has pairs of (kind, purpose)."""
     return Finding.unknown(
         "objects-unreadable",
         f"not checked: {'; '.join(subject for _, subject in unread)}",
@@ -121,8 +123,8 @@ def _room_for_upgrade(objects: ClusterObjects) -> Iterator[Finding]:
 def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
     """Judge the dry-run binding of a pod that does not exist.
 
-    The gate denies it with its own state (``gate.decide.PROBE_POD``). If the API server cannot call the gate,
-    it continues, and fails to find the pod.
+    The gate denies that binding, with its own health as the message (``gate.decide.PROBE_POD``). If the API
+    server cannot call the gate, it goes on with the binding, and reports that the pod is not found.
     """
     if not objects.webhooks:
         if objects.waits:
@@ -208,7 +210,10 @@ def _label_policy(objects: ClusterObjects) -> Iterator[Finding]:
 
 
 def _affinity(objects: ClusterObjects, *, has_gate: bool) -> Iterator[Finding]:
-    """Check that a policy or the gate adds the affinity. ``_gate`` checks that the gate can be reached."""
+    """Check that a policy or the gate gives new pods the node affinity for the fit labels.
+
+    ``_gate`` checks that the gate can be reached.
+    """
     if Listing.MUTATING in objects.unread or objects.mutating.has_bound("-affinity"):
         return
     if has_gate and objects.affinity_webhooks:

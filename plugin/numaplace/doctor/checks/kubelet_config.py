@@ -139,7 +139,7 @@ def _decides(policy: str, scope: str, detail: str) -> Finding:
 
 
 def _ignored(facts: Facts) -> Iterator[Finding]:
-    """Yield keys that no kubelet has: it starts with its defaults in their place, and says so in its log."""
+    """Warn of unknown keys. The kubelet ignores them, and only says so in its log."""
     for key in sorted(map(str, facts.kubelet.document.keys() - KUBELET_CONFIGURATION)):
         yield Finding.warning(
             "key-unknown",
@@ -152,14 +152,14 @@ def _ignored(facts: Facts) -> Iterator[Finding]:
 
 
 def _refused(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> Iterator[Finding]:
-    """Yield what a kubelet does not start with; a running kubelet has other settings."""
+    """Yield the settings with which a kubelet does not start. If one runs anyway, it has other settings."""
     runs = facts.kubelet_socket.listening
     gates = settings.gates
     for refusal in start_up_refusals(
         facts.kubelet.document, machine, memory_known=facts.kubelet.memory_known
     ):
         if refusal.key == "topologyManagerPolicy":
-            continue  # said already
+            continue  # reported as policy-invalid
         if refusal.certain:
             yield _not_started(refusal, runs=runs)
         elif not runs and not machine.openshift:
@@ -202,7 +202,10 @@ def _not_started(refusal: StartFailure, *, runs: bool) -> Finding:
 
 
 def _disagrees(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
-    """Yield contradictions with PodResources, which shows CPUs and memory under the static policies only."""
+    """Yield the manager policies that PodResources contradicts.
+
+    It reports CPUs and memory only under the static policies.
+    """
     capacity = facts.pod_resources.capacity
     if capacity is None:
         return

@@ -11,7 +11,7 @@ from numaplace.doctor.findings import Finding, Level
 
 
 def state_files(facts: Facts, machine: HostMachine, *, accepted: bool) -> Iterator[Finding]:
-    """Yield the findings. ``accepted``: the kubelet runs, and with this configuration as far as is known."""
+    """Yield the findings. ``accepted`` is true if the kubelet runs, apparently with this configuration."""
     files, kubelet = facts.state_files, facts.kubelet
     if files is None:
         return

@@ -1,4 +1,4 @@
-"""The kubelet's own strategy (KEP-6007, from 1.38), and the options that equal numaplace's settings."""
+"""Checks the kubelet's own strategy (KEP-6007, from 1.38), and names the options that match numaplace's."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def _its_own(facts: Facts, settings: KubeletSettings, theirs: PolicyOptions, *, 
 
 
 def _equivalent(facts: Facts, strategy: Strategy) -> str:
-    """Return the kubelet's settings. Each weight is spelled out: the kubelet leaves out unnamed resources."""
+    """Return the equivalent kubelet settings. They name every weight, since the kubelet's default is 0."""
     weights = facts.config.weights
     named = {name for name, _ in weights.entries if is_memory(name) or is_extended_resource(name)}
     text = ",".join(f"{name}={weights.of(name)}" for name in sorted({*_resources(facts), *named}))

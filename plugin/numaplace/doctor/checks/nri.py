@@ -1,4 +1,4 @@
-"""The container runtime's NRI, by which numaplace pins containers."""
+"""Checks numaplace's connection to the container runtime's NRI, through which it pins containers."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def _degraded(page: NriStatus | None) -> Iterator[Finding]:
 
 
 def _unusable(facts: Facts, page: NriStatus | None) -> str:
-    """Return why the settings do not fit the node: the daemon's reason or, without a daemon, doctor's."""
+    """Return why the settings do not fit the node: the daemon's reason, or doctor's own if no daemon runs."""
     if facts.daemon is not None and page is not None:
         samples = facts.daemon.values("numaplace_nri_inactive")
         unusable = any(sample.value for sample in samples if sample.labels.get("reason") == Inactive.SETTINGS)

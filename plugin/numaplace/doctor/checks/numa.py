@@ -1,4 +1,4 @@
-"""NUMA nodes, and where the devices are among them."""
+"""Checks the machine's NUMA nodes, and how devices and hugepages are distributed over them."""
 
 from __future__ import annotations
 
@@ -143,7 +143,8 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
 def _unpublished(facts: Facts) -> Iterator[Finding]:
     """Find the GPUs and NICs that a vendor's plugin lists without NUMA nodes, as HAMi's does by default."""
     configured = {resource.name: resource for resource in facts.config.resources}
-    # The daemon may know more than the kubelet: from a file, or because steering withholds topology.
+    # The daemon may know NUMA nodes that the kubelet does not: it may read them from a file, or steering may
+    # be hiding them from the kubelet just now.
     samples = facts.daemon.values("numaplace_allocatable") if facts.daemon else ()
     known = {
         sample.labels.get("resource")
@@ -186,7 +187,10 @@ def _hugepages(facts: Facts) -> Iterator[Finding]:
 
 
 def _is_memory_pinned(facts: Facts) -> bool:
-    """``nri.mode: follow`` does not count: it binds memory only after the devices were chosen."""
+    """Return whether memory is assigned by NUMA node.
+
+    ``nri.mode: follow`` does not count, because it binds memory only after the devices were chosen.
+    """
     nri, capacity, settings = facts.config.nri, facts.pod_resources.capacity, facts.kubelet.settings
     if nri.mode is NriMode.EXCLUSIVE and nri.memory:
         return True

@@ -1,8 +1,12 @@
-"""Whether another plugin serves a resource of ours: a resource name has one plugin.
+"""Checks whether another plugin serves one of numaplace's resources. The kubelet uses only one of them.
 
-Evidence, strongest first: the kubelet reports devices as allocatable although no numaplace serves the
-resource, or ones that our source does not see; a socket by the name that a known plugin gives it for the
-resource. Device ids alone prove nothing: every plugin names VFs by PCI address and NVIDIA's GPUs by UUID.
+The evidence, from strongest to weakest:
+
+- The kubelet reports allocatable devices although no numaplace daemon serves the resource.
+- The kubelet reports devices that numaplace's own scan does not find.
+- A socket has the name that a known plugin uses for the resource.
+
+Device ids alone prove nothing, because every plugin names VFs by PCI address and NVIDIA's GPUs by UUID.
 """
 
 from __future__ import annotations
@@ -42,7 +46,10 @@ def other_plugins(facts: Facts) -> Iterator[Finding]:
 
 
 def _may_attach(facts: Facts, resource: ResourceConfig) -> bool:
-    """Return whether its plugin belongs at the kubelet. The check ``relay`` reports on such resources."""
+    """Return whether the resource's plugin may register with the kubelet, since numaplace attaches to it.
+
+    The check ``relay`` reports on such resources.
+    """
     relay = facts.config.relay
     return relay.attach and resource.relay is not None and not accepted(relay.exclude, resource.name)
 

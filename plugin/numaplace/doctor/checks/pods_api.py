@@ -1,4 +1,4 @@
-"""Whether what pods request is known from the kubelet itself: its Pods API."""
+"""Checks the kubelet's Pods API, from which numaplace learns the pods' requests."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _SINCE = "kubelets have it by default from 1.37 (feature gate PodsAPI)"
 
 
 def pods_api(facts: Facts) -> Iterator[Finding]:
-    """Yield one finding; a kubelet without the API is a normal one."""
+    """Yield one finding. It is normal for a kubelet to lack the API."""
     seen = facts.pods_api
     if seen is None:
         yield _not_used(facts, "kubelet.podsSocket is empty")

@@ -1,4 +1,4 @@
-"""Whether numaplace can register: the kubelet's device-plugin folder and its socket."""
+"""Checks whether numaplace can register: the kubelet's device-plugin directory and its socket."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def _socket(facts: Facts) -> Finding:
 
 
 def denied(facts: Facts, what: str) -> Finding:
-    """Return the finding for a lack of permission: a problem for root, unknown for others."""
+    """Return the finding for a denied permission. Its level is ``problem`` for root, and else ``unknown``."""
     if facts.uid:
         return Finding.unknown(
             "permission-denied",

@@ -1,4 +1,7 @@
-"""Whether the Topology Manager can be made to follow the strategy here, and what the daemon does about it."""
+"""Checks whether steering can make the Topology Manager follow the strategy, and reports what it does now.
+
+Steering *withholds* topology: it publishes some free devices without their NUMA nodes (``core.steering``).
+"""
 
 from __future__ import annotations
 
@@ -45,7 +48,7 @@ _DISABLING = (Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED, "turns-unavailable
 
 
 def steering(facts: Facts) -> Iterator[Finding]:
-    """Yield the findings; those that disable a strategy which needs steering are problems."""
+    """Yield the findings. One that disables steering is a ``problem`` if the strategy needs steering."""
     needed = facts.config.strategies - {Strategy.NONE} and facts.policy != PolicyName.NONE
     # Under an unknown policy, only the gate shows that steering is expected.
     expected = needed and (facts.policy or facts.config.gate.service_account)
@@ -148,7 +151,7 @@ def _no_resource(config: Config, policy: str) -> Finding:
 
 
 def judged(facts: Facts) -> Finding | None:
-    """Return whether steering can work by what doctor sees; ``None`` if only the daemon knows."""
+    """Return doctor's own finding on whether steering can work; ``None`` if only the daemon can tell."""
     settings = facts.kubelet.settings
     daemon_knows = facts.daemon is not None and facts.daemon.steering is not None
     if settings is None:
@@ -276,7 +279,8 @@ def _advice(code: str, seen: Steering, config: Config) -> str:
         return _NOT_PREDICTED
     if code == Reason.POLICY_UNKNOWN and (more := advice(config, policy)):
         return f"{REMEDIES[Reason.POLICY_UNKNOWN].for_node}. Unless the policy is none, also {more}"
-    # Under best-effort the missing settings have no requests, because steering can learn those from pods.
+    # Under best-effort, ``advice`` does not mention steering.requests, because steering can learn requests
+    # from pods. Here it has learned none.
     if code == Reason.REQUESTS_UNKNOWN and policy == PolicyName.BEST_EFFORT:
         return REMEDIES[Reason.REQUESTS_UNKNOWN].for_node
     if code in _OF_SETTINGS and (missing := advice(config, policy)):

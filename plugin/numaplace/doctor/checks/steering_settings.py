@@ -8,7 +8,7 @@ from numaplace.core.topology_manager.options import PolicyName
 
 
 def obstacle(config: Config, policy: str) -> str:
-    """Return why steering can never withhold topology under this aligning policy; empty if it can."""
+    """Return why these settings rule out steering under this aligning policy; empty if they do not."""
     steering = config.steering
     if steering.mode is SteeringMode.OFF:
         return "steering.mode is off"
@@ -29,7 +29,8 @@ def obstacle(config: Config, policy: str) -> str:
 def advice(config: Config, policy: str, *, file: str = "") -> str:
     """Return the missing settings as YAML to paste; empty if there are none.
 
-    An empty ``policy`` is unknown, and may be any. ``file``: the kubelet's configuration, if it is missing.
+    An empty ``policy`` is unknown, so the advice suits every policy. ``file`` is the path to advise for
+    ``kubelet.configFile``, if that setting is missing.
     """
     steering, keys, notes = config.steering, [], []
     gated = bool(config.gate.service_account)
