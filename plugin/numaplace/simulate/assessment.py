@@ -35,21 +35,22 @@ from numaplace.simulate.simulator.replay import as_guaranteed, replayed
 from numaplace.simulate.simulator.run import simulate
 
 RUNS = 5
-"""Replays of each node under a setting in which chance has a part."""
+"""The number of replays of each node under a setting whose result is partly random."""
 STRATEGIES = (Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED)
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class NodeKind:
-    """Nodes of one kind allow the same settings.
+    """The properties of a node that decide which settings it allows.
 
     ``policy`` is the kubelet's Topology Manager policy, empty if it is unknown. ``resources`` are those of
     device plugins with NUMA topology. ``has_gpus`` is true if some of them are GPUs, and ``unlocated_gpus``
     if there are GPUs without topology. ``claimed_gpus`` is true if a DRA driver has GPUs, and ``cpu_driver``
     if a DRA driver assigns the CPUs.
 
-    ``unattachable`` are the resources for whose plugins the kubelet is not known to allow the attached relay.
-    ``foreign`` are the resources whose devices numaplace would not choose with the recommended values.
+    ``unattachable`` are the resources to whose plugins numaplace is not known to be able to attach under this
+    kubelet. ``foreign`` are the resources whose devices numaplace would not choose with the recommended
+    values.
     """
 
     policy: str
@@ -97,9 +98,10 @@ class NodeKind:
     def redirected(self, state: State) -> dict[ResourceName, str]:
         """Return the vendor of each resource whose plugin has to register with numaplace, and can.
 
-        Under an aligning policy, the marker is enough. The SR-IOV operator undoes changes of its plugin, so
-        only a MutatingAdmissionPolicy redirects that plugin. An API server with such policies supports no
-        kubelet that is too old for attaching to it.
+        No plugin has to under an aligning policy, where steering with the marker (``core.steering``) is
+        enough. The SR-IOV operator undoes changes of its plugin, so only a MutatingAdmissionPolicy can
+        redirect that plugin. But an API server with such policies only supports kubelets under which
+        numaplace can attach to it, so that plugin is left out unless it is served already.
         """
         if self.policy != PolicyName.NONE:
             return {}
@@ -118,14 +120,15 @@ class NodeKind:
     def allows_nri(self) -> bool:
         """Whether ``nri.mode: exclusive`` may be advised.
 
-        No other program may assign the CPUs. And beside unlocated GPUs, NRI could pin containers to far CPUs.
+        No other program may assign the CPUs. And if the GPUs' NUMA nodes are unknown, NRI could pin
+        containers to CPUs that are far from them.
         """
         has_cpu_manager = self.static_cpus or self.cpu_driver
         return self.policy == PolicyName.NONE and not has_cpu_manager and not self.unlocated_gpus
 
     @property
     def goal_enforcement(self) -> Enforcement | None:
-        """How a goal acts without NRI; ``None`` if it has nothing to place."""
+        """How the chart's ``goal`` would be applied without NRI; ``None`` if it has nothing to place."""
         if self.aligns and (self.resources or self.static_cpus):
             return Enforcement.GATE
         # The scheduler chooses claimed GPUs, but the goal's fit labels choose their node.
@@ -148,7 +151,7 @@ class NodeKind:
 
 
 def plugins_of(state: State) -> Plugins:
-    """Return the node's plugins. An older daemon reports none, so their resources' names have to do."""
+    """Return the node's plugins. An older daemon reports none, so they are inferred from resource names."""
     if state.plugins is not None:
         return state.plugins
     vendors = {
@@ -162,9 +165,11 @@ def plugins_of(state: State) -> Plugins:
 
 @dataclass(frozen=True, slots=True)
 class ObservedNode:
-    """``unpinned`` is as in ``unpinned_containers``; ``created_seconds`` gives the order of the replay.
+    """A running node, as its daemon's ``/state`` shows it.
 
-    ``vendors`` is as in ``Plugins``.
+    ``unpinned`` has the whole CPUs of each Guaranteed container without exclusive CPUs
+    (``unpinned_containers``). ``created_seconds`` gives the order of the replay. ``vendors`` is as in
+    ``api.state.Plugins``.
     """
 
     view: NodeView
@@ -173,7 +178,10 @@ class ObservedNode:
     vendors: Mapping[ResourceName, str]
 
     def specs(self) -> Iterator[Pod]:
-        """Yield Guaranteed specs for the pods with unpinned containers. The others request what they hold."""
+        """Yield Guaranteed specs for the pods with unpinned containers.
+
+        Other pods need no spec, because they are replayed with requests equal to their allocations.
+        """
         snapshot = self.view.snapshot
         held = {pod.key: pod.containers for pod in snapshot.pods}
         for key, cpus in self.unpinned.items():
@@ -232,14 +240,15 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
         scenario,
         machine=_as_classified(scenario.machine, node),
         kubelet=replace(scenario.kubelet, cpu_options=dict.fromkeys(options, "true")),
-        # /state lacks the daemon's steering.kubeletVersions, so an untested kubelet is taken to be allowed.
+        # /state lacks the daemon's steering.kubeletVersions, so assume that steering is allowed on this
+        # kubelet.
         kubelet_versions=(version,),
         running=tuple(sorted(scenario.running, key=lambda one: node.created_seconds.get(one.pod.key, 0))),
     )
 
 
 def _as_classified(machine: Machine, node: ObservedNode) -> Machine:
-    """Add the daemon's knowledge of shares and plugins, which the invented ids of ``/state`` do not show."""
+    """Add which devices are shares of a card, and their plugins. The ids from ``/state`` show neither."""
     devices = {
         name: tuple(replace(one, unit=node.view.located.get(name, NOT_LOCATED).stated_unit) for one in found)
         for name, found in machine.devices.items()
@@ -263,8 +272,9 @@ def recommended(
 ) -> Setting | None:
     """Return the strategy with the fewest rejected pods, then the fewest split containers.
 
-    Its enforcement is the ``active`` one, else the least invasive. On a tie the active strategy stays;
-    without one, GPUs are packed and everything else is spread, as docs/gains.md concludes.
+    The result keeps the ``active`` setting's enforcement; without one, it has the least invasive. On a tie
+    the active strategy stays; without one, GPUs are packed and everything else is spread, as docs/gains.md
+    concludes.
     """
     settings = [setting for setting in kind.settings if setting.strategy in strategies]
     if not settings:
@@ -273,7 +283,8 @@ def recommended(
     usual = Setting(settings[0].enforcement, Strategy.MOST_ALLOCATED if packs else Strategy.LEAST_ALLOCATED)
     preferred = active if active is not None and active in kind.settings else usual
 
-    # Devices that nothing aligns split containers at random, and chance must not choose the strategy.
+    # If no component aligns some devices, containers are split at random. That count must not decide between
+    # the strategies.
     by_chance = bool(kind.foreign) and not kind.aligns
 
     def rank(setting: Setting) -> tuple[float, float, bool]:

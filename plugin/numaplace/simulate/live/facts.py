@@ -1,4 +1,4 @@
-"""What a node shows of itself, for a scenario of it."""
+"""The facts about a live node from which its scenario file is written."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from numaplace.core.model.pod import Pod
 from numaplace.core.state.view import NodeView
 
 Section = tuple[dict[str, Any], tuple[str, ...]]
-"""A section of the file, and what is to be said about it: sentences."""
+"""A section of the scenario file, and the sentences that are written above it as comments."""
 
 
 @dataclass(frozen=True, slots=True)
 class KubeletFacts:
-    """A KubeletConfiguration and its ``source``; the ``problem``, a clause, if it is missing or doubtful.
+    """A KubeletConfiguration and its ``source``. The clause ``problem`` says why it is missing or doubtful.
 
     ``policy`` and ``scope`` are the Topology Manager's as the running daemon knows them, else empty.
     ``version`` is empty if it is not known.
@@ -35,7 +35,7 @@ class KubeletFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LiveNode:
-    """A node. ``view`` has the machine's memory and the real topology of devices, even if it is withheld.
+    """A live node. ``view`` has its memory, and the devices' true topology even if steering hides it.
 
     ``specs`` are the known pod specs, ``places`` the PCI paths of devices. ``config`` is the daemon's
     configuration, if known.

@@ -43,7 +43,7 @@ def node_section(node: LiveNode) -> Section:
 
 
 def _numa_nodes(node: LiveNode) -> Iterator[dict[str, Any]]:
-    # A size of pages that no NUMA node has is no part of the node.
+    # Omit the hugepage sizes of which no NUMA node has any pages.
     there = {name for sizes in node.view.machine_memory.values() for name, size in sizes.items() if size}
     for id_ in node.view.topology.nodes:
         amounts = {
@@ -54,7 +54,7 @@ def _numa_nodes(node: LiveNode) -> Iterator[dict[str, Any]]:
 
 
 def _cpu_groups(topology: CpuTopology) -> dict[str, Any]:
-    """Return sockets, caches and cores, where they are not the defaults of a scenario."""
+    """Return the sockets, caches and cores that differ from a scenario's defaults."""
     sockets, caches, cores = (
         defaultdict[int, set[int]](set),
         defaultdict[int, set[int]](set),
@@ -87,7 +87,7 @@ def _hives(node: LiveNode) -> Iterator[dict[str, Any]]:
 
 
 def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
-    """Yield the devices; those of one resource that share NUMA nodes and hardware are in one entry."""
+    """Yield an entry for each group of devices with equal resource, NUMA nodes, health and PCI path."""
     snapshot = node.view.snapshot
     for resource in sorted(snapshot.device_states):
         devices, places = snapshot.devices(resource), node.places.get(resource, {})

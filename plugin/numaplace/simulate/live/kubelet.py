@@ -1,4 +1,4 @@
-"""The ``kubelet`` section: what its configuration says, or else what the PodResources API shows of it."""
+"""The ``kubelet`` section, from the kubelet's configuration or else inferred from the PodResources API."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SHOWN = "The rest is inferred from the PodResources API. Policy options are miss
 
 
 def kubelet_sections(node: LiveNode) -> Iterator[Section]:
-    """Yield possible sections, the best first: one that does not fit what the node shows is of no use."""
+    """Yield candidate sections, the best first. The caller takes one that reproduces the node's state."""
     facts = node.kubelet
     known = facts.document
     if node.view.nri:
@@ -53,13 +53,13 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
 
 
 def _option_gates(settings: KubeletSettings) -> dict[str, bool]:
-    """Return the gates of the policies' options that are set, by name or by ``AllAlpha`` and ``AllBeta``."""
+    """Return the feature gates of policy options that are set, by name or by ``AllAlpha`` and ``AllBeta``."""
     values = {name: settings.alpha(name) if "Alpha" in name else settings.beta(name) for name in GATES}
     return {name: on for name, on in values.items() if name in settings.gates or on == ("Alpha" in name)}
 
 
 def _without_managers(node: LiveNode) -> dict[str, Any]:
-    """Return the section of a kubelet that pins nothing, with what numaplace keeps free in its place."""
+    """Return the section of a kubelet that pins nothing, with the memory that numaplace reserves instead."""
     known, config = node.kubelet.document, node.config
     document = _of(known, ("maxPods", "podsPerCore", *RESERVATION_KEYS))
     if config is not None and config.nri.memory:
@@ -75,7 +75,10 @@ def _of(document: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:
 
 
 def _shown(node: LiveNode) -> dict[str, Any]:
-    """Return what follows from GetAllocatableResources: it has CPUs and memory if a manager gives them."""
+    """Infer the managers' settings from GetAllocatableResources.
+
+    It reports CPUs and memory only if their managers are static.
+    """
     allocatable, topology = node.view.allocatable, node.view.topology
     document: dict[str, Any] = {"cpuManagerPolicy": "none", "memoryManagerPolicy": "None"}
     if allocatable.cpus:

@@ -20,7 +20,7 @@ OMITTED = {"nri": ("mode", "socket"), "steering": ("backoff",)}
 def placement_section(
     config: Config | None, *, pins: bool, resources: Collection[ResourceName] = ()
 ) -> Section:
-    """Return the section. ``pins``: numaplace is the node's CPU manager. ``resources`` are the node's."""
+    """Return the section for a node with these ``resources``. ``pins`` is true if numaplace assigns CPUs."""
     if config is None:
         return {"enforcement": str(Enforcement.OFF)}, (UNKNOWN,)
     steers = config.steering.mode is not SteeringMode.OFF

@@ -1,4 +1,4 @@
-"""The ``running`` section: each pod with what it requests and what it holds."""
+"""The ``running`` section: each pod with its requests and its allocations."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def _pod(use: PodUse, spec: Pod | None) -> dict[str, Any]:
 
 
 def _with_pod_level(use: PodUse) -> Iterator[ContainerUse]:
-    """Yield the containers; what the pod holds beyond them goes to the first one."""
+    """Yield the containers. CPUs that belong only to the pod as a whole are added to the first container."""
     cpus = use.cpus.difference(*(one.cpus for one in use.containers))
     for one in use.containers:
         yield ContainerUse(one.name, one.devices, one.cpus | cpus, one.memory) if cpus else one
@@ -106,7 +106,7 @@ def _container(one: Container) -> dict[str, Any]:
 
 
 def _amounts(amounts: Amounts) -> dict[str, Any]:
-    """Return amounts as a scenario has them; what no manager of the kubelet gives is left out."""
+    """Return amounts in a scenario's format, without the resources that no manager of the kubelet assigns."""
     return {
         str(name): _quantity(name, amount)
         for name, amount in amounts.items()

@@ -1,7 +1,8 @@
 """Writes the scenario file of a live node, and makes sure that it can be simulated.
 
-The simulated node has to start as the real one is. If what the kubelet's configuration says does not lead
-there, what the PodResources API shows is taken instead; what differs even then is said in the file.
+The simulated node has to start in the state of the real one. If the kubelet's configuration does not lead to
+that state, the settings are inferred from the PodResources API instead. A comment in the file names any
+remaining difference.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ steps:
 
 @dataclass(frozen=True, slots=True)
 class NodeScenario:
-    """The file's content. ``notes`` are by section: what it is from, and what is not known."""
+    """The file's content. ``notes`` say for each section where it comes from, and what is not known."""
 
     document: dict[str, Any]
     notes: dict[str, tuple[str, ...]]
@@ -54,7 +55,7 @@ class NodeScenario:
 
 
 def scenario_of(node: LiveNode) -> NodeScenario:
-    """Return the scenario of a node; ``ScenarioError`` if none can be made that the simulator takes."""
+    """Return the scenario of a node. Raises ``ScenarioError`` if the simulator accepts no version of it."""
     hardware, running = node_section(node), running_section(node)
     resources = [entry["resource"] for entry in hardware[0].get("devices", ())]
     placement = placement_section(node.config, pins=node.view.nri, resources=resources)
@@ -96,7 +97,7 @@ def _document(
 
 
 def first_state(document: dict[str, Any]) -> tuple[NodeUse, ...]:
-    """Return what is in use before the first step."""
+    """Return the allocations of each NUMA node before the first step."""
     return Simulator(_parsed(document)).node.use()
 
 
@@ -105,7 +106,7 @@ def _parsed(document: dict[str, Any]) -> Scenario:
 
 
 def differences(node: LiveNode, simulated: Sequence[NodeUse]) -> Iterator[str]:
-    """Yield where the simulated node is not as the real one: clauses with both numbers."""
+    """Yield a clause with both numbers for each difference between the simulated node and the real one."""
     real = node.view.snapshot
     for use in simulated:
         for resource in real.resources:
@@ -119,7 +120,7 @@ def differences(node: LiveNode, simulated: Sequence[NodeUse]) -> Iterator[str]:
 
 
 def _unhealthy(real: Snapshot, resource: ResourceName, numa: int) -> int:
-    """Return how many unhealthy devices containers hold there: a snapshot counts them in neither amount."""
+    """Return how many unhealthy devices containers hold on a NUMA node. A snapshot's usage omits them."""
     states = real.devices(resource).values()
     return sum(one.allocated and not one.healthy and bool(one.mask >> numa & 1) for one in states)
 

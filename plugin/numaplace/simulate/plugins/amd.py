@@ -48,7 +48,7 @@ def choose(pool: Pool, call: PreferredCall) -> Sequence[DeviceId]:
 
 
 def _address(device: Device) -> str:
-    """Return the PCI address; empty if the scenario has none, whose order then counts."""
+    """Return the PCI address. It is empty if the scenario has none; the scenario's order is used then."""
     return next(filter(_ADDRESS.fullmatch, (device.id, *device.pci_path[-1:])), "")
 
 

@@ -40,8 +40,8 @@ def vendors_of(machine: Machine) -> Vendors:
 def without_numaplace(vendors: Vendors, seed: int | str | None) -> Answer:
     """Return the choice of the kubelet and the plugins.
 
-    The kubelet walks a Go map (``devicesToAllocate``). So it offers devices in random order, and takes random
-    ones if the plugin has no preference. Without a seed, the lowest ids come first.
+    The kubelet iterates over a Go map (``devicesToAllocate``). So it offers devices in random order, and
+    takes random ones if the plugin has no preference. Without a seed, the lowest ids come first.
     """
     chance = None if seed is None else random.Random(seed)  # noqa: S311 - repeatable on purpose
 
@@ -57,7 +57,7 @@ def without_numaplace(vendors: Vendors, seed: int | str | None) -> Answer:
 
 
 def baseline_text(located: LocatedResources) -> str:
-    """Return a sentence that names the chooser of each resource without numaplace."""
+    """Return a sentence that says which component chooses each resource's devices without numaplace."""
     parts = []
     for name, there in located.items():
         if there.plugin is None or there.plugin.choice is Choice.NONE:

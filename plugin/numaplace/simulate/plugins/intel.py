@@ -1,4 +1,4 @@
-"""Intel's GPU plugin: shares of different cards, in the order of the call."""
+"""Intel's GPU plugin: it takes shares (replicas) of different cards, in the order of the request."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from numaplace.simulate.plugins.pool import Pool
 
 
 def choose(pool: Pool, call: PreferredCall) -> Sequence[DeviceId]:
-    """Follow ``nonePolicy``: a share of each card, however busy, before any second."""
+    """Follow ``nonePolicy``: take one share of each card, however busy, before a second share of any card."""
     first: dict[str, DeviceId] = {}
     for share in call.available:
         first.setdefault(pool.card_of(share), share)

@@ -37,13 +37,13 @@ def grown(gpus: Sequence[DeviceId], required: Sequence[DeviceId], size: int, *, 
         return grow(list(required))
     if size in (1, len(gpus)):
         return list(gpus[:size])
-    # Only an invented machine has more GPUs. The time would grow with the third power of their number.
+    # No real machine has more GPUs. Trying every start would take time cubic in their number.
     starts = gpus if len(gpus) <= _MAX_STARTS else gpus[:1]
     return max((grow([gpu]) for gpu in starts), key=lambda chosen: score_of(chosen, link))
 
 
 def is_poorly_linked(held: Sequence[DeviceId], *, linked: Iterable[frozenset[DeviceId]]) -> bool:
-    """Return whether as many other GPUs of the machine would have more ``linked`` pairs among them."""
+    """Return whether another set of as many GPUs would have more ``linked`` pairs than ``held`` has."""
     pairs = frozenset(linked)
     gpus = sorted(frozenset(held).union(*pairs))
 

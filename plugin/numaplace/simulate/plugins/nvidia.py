@@ -26,7 +26,8 @@ _NVLINK_SCORE = 100
 """For each link of a pair, on top of its PCI score (``calculateGPUPairScore``)."""
 
 _Set = tuple[int, ...]
-"""Positions in the offer. Those beyond its end are padding, which makes it a multiple of the size."""
+"""Indexes of available GPUs. Higher indexes are padding, which fills up to a multiple of the requested size.
+"""
 
 
 def choose(pool: Pool, call: PreferredCall) -> Sequence[DeviceId]:
@@ -57,7 +58,7 @@ def best_linked(
 
 @lru_cache(maxsize=4096)
 def _best_set(scores: tuple[tuple[int, ...], ...], required: frozenset[int], size: int) -> _Set:
-    """``scores`` has a row for each GPU, with its scores to the GPUs before it."""
+    """Return the best set. ``scores`` has a row for each GPU, with its scores to the GPUs before it."""
     gpus = len(scores)
     padding = -gpus % size
 

@@ -1,4 +1,4 @@
-"""The knowledge of a vendor's plugin about the devices of one resource."""
+"""The facts that a vendor's plugin knows about the devices of one resource."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from numaplace.simulate.scenario.records import Links
 
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """``devices`` are all of them, also those in use, in the scenario's order."""
+    """``devices`` has all of the resource's devices, including those in use, in the scenario's order."""
 
     devices: Mapping[DeviceId, Device]
     located: Located

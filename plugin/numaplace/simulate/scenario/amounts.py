@@ -1,4 +1,4 @@
-"""Amounts by resource, of containers, NUMA nodes and reservations."""
+"""Reads amounts by resource name: those of containers, NUMA nodes and reservations."""
 
 from __future__ import annotations
 

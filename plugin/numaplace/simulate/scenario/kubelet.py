@@ -1,8 +1,8 @@
 """The ``kubelet`` section: a KubeletConfiguration, alone or inside another object.
 
-``adapters.kubelet.config`` finds, validates and reads it, as for ``doctor`` and the daemon. In a scenario,
-texts need no quotes, settings that the resource managers do not read may have any value, and a misspelt key
-is an error.
+``adapters.kubelet.config`` finds, validates and reads it, as for ``doctor`` and the daemon. Three rules are
+special to scenarios: strings need no quotes, settings that the resource managers do not read may have any
+value, and a misspelt key is an error.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ def read_kubelet(
 ) -> ScenarioKubelet:
     """Return the settings for a kubelet of that minor version; the defaults if there is a problem.
 
-    ``sources`` are the ``kubelet`` section and the documents with settings, each after its key.
+    ``sources`` are the ``kubelet`` section and any further documents with settings, as (key, content).
     """
     before = problems.total
     parts = [part for key, node in sources for part in _parts(key, node, problems)]
@@ -95,7 +95,8 @@ def read_kubelet(
     flagged = {FLAGS[name]: f"{line}: --{name}" for name in found.flags if name in FLAGS}
     document = {key: _typed(key, value) for key, value in found.completed.items() if key in _KEYS}
     _check(document, keys, flagged, minor=minor)
-    # A kubelet wrote its configz itself: an unknown key is one of another version.
+    # A configz response comes from a kubelet, so an unknown key in it belongs to another version and is no
+    # typo.
     if found.path != ("kubeletconfig",):
         keys.known.extend(_KEYS)
         keys.pass_over(KUBELET_CONFIGURATION)
@@ -119,7 +120,7 @@ def read_kubelet(
 
 
 def pod_level_gate(settings: KubeletSettings) -> str:
-    """Return a gate under which pods with ``spec.resources`` are not handled as modelled, or ""."""
+    """Return a feature gate that changes how pods with ``spec.resources`` are handled; empty if none does."""
     if not settings.beta("PodLevelResources"):
         return "PodLevelResources=false"
     return "PodLevelResourceManagers=true" if settings.enables("PodLevelResourceManagers") else ""
@@ -148,8 +149,8 @@ def _parts(key: str, node: Node, problems: Problems) -> Iterator[tuple[Found, Ke
 
 
 def _check(document: Mapping[str, Any], keys: Keys, flagged: Mapping[str, str], *, minor: int) -> None:
-    """Add a problem for each invalid value. ``flagged`` has the location and name of the flag of a key."""
-    # Without a version, other gates may be those of an older kubelet, which had not locked them yet.
+    """Add a problem for each invalid value. ``flagged`` locates the flag for each key that a flag sets."""
+    # Without a version, check only the managers' gates. An older kubelet may not have locked the others yet.
     locked = (gate for gate in locked_gates(document, minor=minor) if minor or "ManagerPolicy" in gate.key)
     for refusal in (*refusals(document, minor=minor), *locked):
         top, _, rest = refusal.key.partition(".")
@@ -172,7 +173,7 @@ def _check(document: Mapping[str, Any], keys: Keys, flagged: Mapping[str, str], 
 
 
 def _source_notes(found: Found, settings: KubeletSettings, where: str, *, line: str) -> Iterator[str]:
-    """Yield the distribution's defaults that count, and the flags that do not."""
+    """Yield notes on the distribution's defaults that are assumed, and on the flags that are ignored."""
     stated, completed = found.stated, found.completed
     assumed = [
         f"{key}.{name} {value}"
@@ -209,7 +210,7 @@ def _gate_notes(settings: KubeletSettings, keys: Keys, *, minor: int) -> Iterato
 
 
 def _plain(node: Node) -> Any:
-    """Return the values, each scalar as its text; a key without a value is not given."""
+    """Return plain lists and dicts, with each scalar as its text. Keys without a value are omitted."""
     if isinstance(node, Scalar):
         return None if node.null else node.text
     if isinstance(node, Items):
@@ -218,7 +219,7 @@ def _plain(node: Node) -> Any:
 
 
 def _typed(key: str, value: Any) -> Any:
-    """Return a setting in the type that a kubelet wants. An invalid value is left for the validation."""
+    """Convert a setting to the type that a kubelet expects. An invalid value is left for the validation."""
     with suppress(ValueError):
         match key, value:
             case "maxPods" | "podsPerCore" | "numaNode", str():

@@ -1,4 +1,4 @@
-"""Loads a scenario file, or reports all its problems: file, line, key, what is allowed."""
+"""Loads a scenario file, or reports all its problems, each with the file, line, key and allowed values."""
 
 from __future__ import annotations
 
@@ -116,7 +116,7 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
         *attached_notes(scenario, arriving),
         *_hugepage_notes(scenario),
     )
-    if placement.closeness.stated is None:  # Stated pairs need no kind.
+    if placement.closeness.stated is None:  # Explicit pairs in closeness do not depend on the kind.
         notes += kind_notes
     return replace(scenario, running=running, allocated=shares, steps=steps, notes=notes)
 

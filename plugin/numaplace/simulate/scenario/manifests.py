@@ -40,7 +40,7 @@ from numaplace.simulate.scenario.templates import COUNT, Template, templates_in
 from numaplace.util.errors import ConfigError, Problems
 
 MAX_MANIFEST_BYTES, MAX_MANIFEST_ENTRIES = 4 * 1024 * 1024, 60_000
-"""``kubectl numaplace explain`` reads its file in a daemon's container, within that memory limit."""
+"""Limits for a manifest, because ``kubectl numaplace explain`` parses it within a daemon's memory limit."""
 
 _REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "DeploymentConfig")
 KINDS = ("Pod", *_REPLICATED, "DaemonSet", "Job", "CronJob")
@@ -53,7 +53,7 @@ _BLUEPRINTS = ("Template", "Runtime", *_RUNTIMES)
 CLAIM_TEMPLATE = "ResourceClaimTemplate"
 
 _OWNER_PATHS = {"Pod": (), "CronJob": ("spec", "jobTemplate", "spec")}
-"""Where the mapping with the template and its count is, if not in ``spec``."""
+"""The path of the mapping with the pod template and its count, for kinds where that is not ``spec``."""
 
 _ObjectKey = tuple[str, str, str]
 """Kind, namespace and name."""
@@ -70,8 +70,9 @@ class Workload:
     """An object that has pods. ``pod`` is its template under the object's name, or the Pod itself.
 
     ``replicas`` is the number of pods that run at a time; one for a DaemonSet. ``node`` is ``spec.nodeName``.
-    ``keys`` is the object in its file. An object with several templates has a workload for each, whose
-    ``pod`` is named after both. ``selects``: the pod has a ``nodeSelector`` or a required node affinity.
+    ``keys`` reads the object in its file. An object with several templates has a workload for each, whose
+    ``pod`` is named after the object and the template. ``selects`` is true if the pod has a ``nodeSelector``
+    or a required node affinity.
     """
 
     kind: str
@@ -94,7 +95,7 @@ class Workload:
         return text_at(self.keys.section, "metadata", "creationTimestamp") if self.kind == "Pod" else ""
 
     def status(self, name: str) -> str:
-        """Return a text of a Pod's ``status``; empty if it has none, and for other kinds."""
+        """Return a string field of a Pod's ``status``; empty if it is missing, and for other kinds."""
         return text_at(self.keys.section, "status", name) if self.kind == "Pod" else ""
 
     def pods(self) -> Iterator[Pod]:
@@ -153,7 +154,7 @@ def parse_manifests(
 
 
 def objects_of(documents: Iterable[Node], problems: Problems) -> Iterator[Keys]:
-    """Yield the keys of each document."""
+    """Yield a reader for each document, and add a problem for any document that is not a mapping."""
     for node in documents:
         if isinstance(node, Section):
             yield Keys(node, "", problems)
@@ -182,11 +183,13 @@ def read_manifests(
 ) -> Manifests:
     """Return the workloads of the objects; problems are added to those of the file.
 
-    An object without pods gets a note, unless its kind has no effect; with ``need_pods`` it is a problem if
-    no workload is beside it. Of several objects, pods that have ended are left out, and so is an owner whose
-    pods or ReplicaSets are there themselves. With ``runtimes``, the templates of ``_RUNTIMES`` are workloads
-    too: that suits questions about one pod, but a scenario would create pods that do not exist. With
-    ``claims``, claim templates are returned instead of a note.
+    An object without pods gets a note, unless its kind has no effect. With ``need_pods``, it is a problem if
+    no object has pods. If there are several objects, pods that have ended are left out. So is an owner whose
+    pods or ReplicaSets are among the objects.
+
+    With ``runtimes``, the templates of ``_RUNTIMES`` are workloads too. That suits commands that examine one
+    pod, but a scenario would create pods that do not exist. With ``claims``, claim templates are returned
+    instead of getting a note.
     """
     found = [item for keys in objects for item in _items(keys, default_kind="Pod")]
     claim_templates = tuple(keys.section for kind, keys in found if claims and kind == CLAIM_TEMPLATE)
@@ -227,7 +230,7 @@ def read_manifests(
 
 
 def read_pod_manifest(keys: Keys) -> Pod | None:
-    """Return the pod of a Pod; ``None``, with a problem added, for anything else."""
+    """Return the pod of a Pod manifest. For any other kind, add a problem and return ``None``."""
     kind = text_at(keys.section, "kind") or "Pod"
     if kind != "Pod":
         keys.problem(f'unsupported kind "{kind}": expected Pod', name="kind")
@@ -264,7 +267,7 @@ def _is_misspelt(kind: str, item: Section) -> bool:
 
 
 def _has_more(keys: Keys) -> bool:
-    """Return whether it has a kubelet's settings, or a template as Knative's Service has."""
+    """Return whether the object contains kubelet settings, or a pod template as Knative's Service does."""
     data = at(keys.section, "data")
     texts = (text_at(data, name) for name in (data.entries if isinstance(data, Section) else ()))
     return any("KubeletConfiguration" in text for text in texts) or bool(at(keys.section, "spec", "template"))
@@ -289,7 +292,7 @@ def _read_workload(kind: str, keys: Keys, *, namespace: str, notes: list[str]) -
 
 
 def _read_templates(kind: str, keys: Keys, *, namespace: str, notes: list[str]) -> Iterator[Workload]:
-    """Yield a workload for each pod template of another project's kind."""
+    """Yield a workload for each pod template of a custom resource."""
     spec = at(keys.section, "spec")
     if not isinstance(spec, Section):
         return
@@ -334,7 +337,8 @@ def _read_template(
     metadata = template.keys.mapping("metadata")
     annotations = read_annotations(metadata or keys) if metadata or kind == "Pod" else {}
     status = at(keys.section, "status") if kind == "Pod" else None
-    # A custom resource's schema may prune unknown keys, where the API server rejects those of its own kinds.
+    # A custom resource's schema may prune unknown keys, whereas the API server rejects them in built-in
+    # kinds.
     if not _is_built_in(kind, keys.section) and (unknown := sorted(spec.section.entries.keys() - POD_SPEC)):
         spec.done.update(unknown)
         notes.append(f"{spec.where}: {spec.key}: ignoring unknown keys: {listed(unknown, most=MOST_NAMED)}")
@@ -362,7 +366,7 @@ def _replicas(kind: str, spec: Keys) -> int:
 
 
 def _owners(item: Section, namespace: str) -> Iterator[_ObjectKey]:
-    """Yield an object's owners, and the Deployment of a pod, which its ReplicaSet's name tells."""
+    """Yield an object's owners. A pod's Deployment is inferred from the name of its ReplicaSet."""
     namespace = text_at(item, "metadata", "namespace") or namespace
     references = at(item, "metadata", "ownerReferences")
     suffix = "-" + text_at(item, "metadata", "labels", "pod-template-hash")

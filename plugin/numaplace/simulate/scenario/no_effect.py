@@ -34,7 +34,11 @@ def no_effect_notes(scenario: Scenario) -> Iterator[str]:
 
 
 def attached_notes(scenario: Scenario, pods: Sequence[Pod]) -> Iterator[str]:
-    """Yield a note about the arriving pods that cannot be steered, because their devices are attached."""
+    """Yield a note about the arriving pods that cannot be steered.
+
+    numaplace is only attached to the plugins of their devices, and so cannot change the topology that those
+    publish. Such pods need the marker (``core.steering``).
+    """
     gated = scenario.enforcement is Enforcement.GATE
     if scenario.kubelet.policy is PolicyName.NONE or not (
         gated or scenario.enforcement is Enforcement.STEERING
@@ -104,7 +108,8 @@ def _of_placement(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
     if scenario.enforcement is Enforcement.NRI:
         for name, why in _cpu_options(placement.cpu_options, machine):
             yield "nri.policyOptions", name, why
-    # A goal turns it on for all machines, so it is only a surprise if the file has left out the distances.
+    # Every goal turns this setting on. So only a file that sets it explicitly, and has no distances, gets a
+    # note.
     if scenario.states_closest and placement.prefer_closest and not machine.distances:
         yield "preferClosestNUMANodes", "true", _NO_DISTANCES
     for name, why in _missing(placement.weights, machine):

@@ -27,18 +27,18 @@ _COUNT = integer(1, MAX_DEVICES)
 _LINKS = integer(1, MAX_LINKS)
 _DISTANCE = integer(1, 255)
 CPUS = replace(CPU_LIST, parse=lambda text: CPU_LIST.parse(",".join(text.replace(",", " ").split())))
-"""Also with blanks, as ``numactl --hardware`` prints them."""
+"""A CPU list. Blanks may separate the entries, as in the output of ``numactl --hardware``."""
 _KIND = choice(DeviceKind)
 NO_CPUS: frozenset[int] = frozenset()
 _NUMACTL_LABELS = re.compile(r"^[ \t]*(node\b.*|[0-9]+:)", re.MULTILINE)
-"""The title, the heading and the row labels of the distances."""
+"""Matches the title, the heading and the row labels in numactl's table of distances."""
 _BYTES = re.compile(r"([0-9.]+) *([kKMGT])i?B")
 
 _RdmaNames = dict[tuple[ResourceName, DeviceId], str]
 
 
 def _parse_size(text: str) -> int:
-    """Also take ``4095 MB`` of ``numactl`` and ``4193280 kB`` of ``meminfo``; their units are binary."""
+    """Parse a size, including ``4095 MB`` (numactl) and ``4193280 kB`` (meminfo), whose units are binary."""
     match = _BYTES.fullmatch(text)
     return SIZE.parse(f"{match[1]}{match[2].upper()}i" if match else text)
 
@@ -108,7 +108,7 @@ def read_cpus(keys: Keys, name: str, node: Node | None) -> frozenset[int]:
 
 
 def _split(node: Node, separator: str | None) -> Node:
-    """Return a pasted text as the list of its parts; any other node as it is."""
+    """Split a pasted string into a list. Any other YAML node is returned unchanged."""
     if not isinstance(node, Scalar):
         return node
     return Items(node.where, tuple(Scalar(node.where, part) for part in node.text.split(separator) if part))
@@ -271,9 +271,10 @@ def read_nodes(keys: Keys, known: list[int]) -> tuple[int, ...]:
 def _read_ids(
     keys: Keys, resource: ResourceName, nodes: tuple[int, ...], *, taken: Mapping[DeviceId, Device]
 ) -> Iterator[DeviceId]:
-    """Yield the ids as given, or ``count`` generated ones, going on from those of earlier entries.
+    """Yield the given ``ids``, or else ``count`` generated ids that earlier entries have not taken.
 
-    ``gpu-0-3``: the last part of the resource, the NUMA node (``0.1`` for two, ``any`` for none), a number.
+    A generated id such as ``gpu-0-3`` has the last part of the resource's name, the NUMA node (``0.1`` for
+    two, ``any`` for none) and a serial number.
     """
     given = "ids" in keys.section.entries
     count = keys.value("count", _COUNT, 0)

@@ -1,6 +1,7 @@
 """Notes about objects and fields that can change a result, and that are not applied.
 
-Any kind gets a note unless it is known to have no effect. Each note says how to get an object that is read.
+An object of any kind gets a note, unless the kind is known to have no effect. Each note says which object to
+supply instead.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ _OFF = ("false", "disabled")
 
 
 def advice_for(kind: str, name: str, *, default: str = "") -> str:
-    """Return how to get the effect of an object that is not read."""
+    """Return advice on what to supply instead of an object that is not read."""
     if kind == "PerformanceProfile":
         return (
             f"use the KubeletConfig made from it: oc get kubeletconfig performance-{name or 'NAME'} -o yaml"
@@ -65,7 +66,10 @@ def claim_notes(pods: Iterable[Pod]) -> Iterator[str]:
 
 
 def missing_resource_notes(pods: Sequence[Pod], machine: Machine) -> Iterator[str]:
-    """Yield a note for each requested resource that the node lacks: a kubelet ignores it, a scheduler not."""
+    """Yield a note for each requested resource that the node lacks.
+
+    The kubelet ignores such a request, but a scheduler would not send the pod to this node.
+    """
     users: dict[ResourceName, list[str]] = {}
     for pod in pods:
         for name, amount in pod.effective_requests.items():

@@ -1,7 +1,7 @@
 """The ``placement`` and ``allocated`` sections.
 
-``placement`` has the configuration's own fields: its top-level keys that affect placement, and those of its
-``placement`` section beside them.
+``placement`` takes keys of the daemon's configuration: the top-level keys that affect placement, and, on the
+same level, the keys of the configuration's own ``placement`` section.
 """
 
 from __future__ import annotations
@@ -67,7 +67,8 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         # As in the chart, a goal attaches numaplace to the plugins of the devices that it does not serve.
         attached = () if goal is None else tuple(devices.keys() - own_resources(config))
     choosers = {one.name: one.relay.chooser for one in config.resources if one.relay is not None}
-    # Sources are optional, so a configuration without a goal serves each resource that it does not relay.
+    # A scenario need not name device sources. So without a goal, numaplace serves each resource that it does
+    # not relay.
     own = set(devices) if goal is None and enforcement.plugin_decides else own_resources(config)
     named = {"resources": [resource.name for resource in config.resources], "attached": attached}
     return replace(

@@ -1,6 +1,6 @@
-"""A pod's spec as users write it: as in a manifest, or in short, without the levels between.
+"""Reads a pod's spec, written as in a manifest or in a scenario's short form, which has less nesting.
 
-What Kubernetes knows and the kubelet's managers do not read is passed over.
+Valid Kubernetes fields that the kubelet's managers do not read are ignored.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ class _Restart(StrEnum):
 
 
 def read_short_pod(keys: Keys) -> Pod:
-    """Return a pod whose name, namespace and annotations stand beside its containers."""
+    """Read the short form of a pod, which has its name, namespace and annotations beside ``containers``."""
     name, namespace = keys.required("name", NAME, ""), keys.value("namespace", NAME, DEFAULT_NAMESPACE)
     if "metadata" in keys.section.entries:
-        keys.take("metadata")  # Releases accept and ignore it here.
+        keys.take("metadata")  # Released versions accept and ignore this key.
     return read_spec(keys, (namespace, name), annotations=read_annotations(keys))
 
 
@@ -56,7 +56,8 @@ def read_spec(
 ) -> Pod:
     """Return the pod of a PodSpec, without a UID.
 
-    ``stored``: an API server has validated the spec, so unknown fields are those of another version.
+    ``stored`` is true if an API server has validated the spec. Unknown fields then belong to another
+    Kubernetes version, and are ignored.
     """
     init = tuple(_read_containers(spec, "initContainers", stored=stored))
     containers = tuple(_read_containers(spec, "containers", stored=stored))
@@ -80,7 +81,8 @@ def read_spec(
         claims=_read_claims(spec.section, status),
     )
     statuses = (*items_at(status, "initContainerStatuses"), *items_at(status, "containerStatuses"))
-    # Kubernetes 1.32 has no allocatedResources; the applied requests stand for them.
+    # Kubernetes 1.32 has no allocatedResources. While a resize is pending, the status's requests are used
+    # instead.
     pending = text_at(status, "resize") in ("Proposed", "Deferred", "Infeasible")
     path = ("resources", "requests") if pending else ("allocatedResources",)
     allocated = {
@@ -91,7 +93,7 @@ def read_spec(
 
 
 def read_annotations(keys: Keys) -> Mapping[str, str]:
-    """Return numaplace's annotations; all others may hold anything."""
+    """Return numaplace's annotations. Other annotations are not validated."""
     annotations = keys.mapping("annotations")
     if annotations is None:
         return {}
@@ -138,7 +140,7 @@ def _read_pod_resources(
 ) -> tuple[bool, dict[ResourceName, int]]:
     """Return whether the pod has resources of its own (``IsPodLevelResourcesSet``), and its requests.
 
-    A missing CPU or memory request is the limit only if no container requests the resource
+    A missing CPU or memory request defaults to the limit, but only if no container requests the resource
     (``defaultPodRequests``).
     """
     resources = spec.mapping("resources")
@@ -176,7 +178,7 @@ def _read_containers(keys: Keys, list_name: str, *, stored: bool) -> Iterator[Co
 
 
 def _read_amounts(keys: Keys) -> tuple[dict[ResourceName, int], dict[ResourceName, int]]:
-    """Return requests and limits as they are written; an amount of the short form is both."""
+    """Return the requests and the limits. In the short form, one amount is both."""
     explicit = [name for name in ("requests", "limits") if name in keys.section.entries]
     asked, limited = keys.mapping("requests"), keys.mapping("limits")
     requests = {} if asked is None else read_amounts(asked, of_pod=True)
@@ -193,7 +195,7 @@ def _read_amounts(keys: Keys) -> tuple[dict[ResourceName, int], dict[ResourceNam
 
 
 def _check_amount(keys: Keys, resource: ResourceName, amount: int, limit: int | None) -> None:
-    """Refuse what the API server refuses."""
+    """Add a problem for a request that the API server would reject."""
     overcommitted = resource in (CPU, MEMORY) or is_unmanaged(resource)
     if not overcommitted and amount != limit:
         what = "hugepages" if resource.startswith(HUGEPAGES_PREFIX) else "devices"

@@ -1,6 +1,6 @@
-"""A scenario as values. Amounts as in ``core.model.pod``: thousandths of a CPU, bytes, devices.
+"""The data types of a scenario. Amounts are thousandths of a CPU, bytes or devices (``core.model.pod``).
 
-``where`` is the place in the file (``file:line``), for messages about problems found later.
+``where`` is a source location (``file:line``), for messages about problems that are found later.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class NumaNode:
 
 @dataclass(frozen=True, slots=True)
 class CpuGroups:
-    """Which CPUs share a socket, a last-level cache, a core. CPUs that are not named have the defaults."""
+    """The CPUs that share a socket, a last-level cache or a core. Unnamed CPUs have the defaults."""
 
     sockets: Mapping[int, frozenset[int]] = field(default_factory=dict)
     uncore_caches: Mapping[int, frozenset[int]] = field(default_factory=dict)
@@ -51,7 +51,8 @@ class CpuGroups:
 class Machine:
     """The hardware. ``numa_nodes`` by ascending id; ``distances`` has a row and a column for each of them.
 
-    ``plugins`` are those that a daemon has identified; ids and names identify the others.
+    ``plugins`` has the vendor plugins that a daemon has identified. Those of other resources are inferred
+    from device ids and resource names.
     """
 
     numa_nodes: tuple[NumaNode, ...]
@@ -72,7 +73,8 @@ class Machine:
             there = replace(there, plugin=self.plugins[resource])
         if there.plugin is not None and there.plugin.choice is Choice.ADDRESSES:
             there = replace(there, hives=_hives(there.masks, self.links.get(resource, {})))
-        # A scenario's ids may be invented, such as gpu-0-3. Under a vendor's usual name they are whole cards.
+        # A scenario's ids may be invented, such as gpu-0-3, and then do not show what a device is. Under a
+        # vendor's usual resource name, assume whole cards.
         has_usual_name = there.plugin is not None and resource in there.plugin.own_resources[:1]
         if has_usual_name and there.stated_unit is None and there.sharing.unit in (Unit.WHOLE, Unit.UNKNOWN):
             return replace(there, stated_unit=Unit.WHOLE)
@@ -94,9 +96,9 @@ def _hives(gpus: Iterable[DeviceId], links: Links) -> tuple[Ids, ...]:
 class ScenarioKubelet(KubeletSettings):
     """The settings of a valid KubeletConfiguration, with those that only the simulator reads.
 
-    ``states_reservation``: the file says what the node reserves; otherwise it is what ``reservedMemory`` and
-    ``reservedSystemCPUs`` add up to. ``places`` is where each key was written, ``notes`` describe what was
-    ignored.
+    ``states_reservation`` is true if the file says how much the node reserves. Otherwise that is the sum of
+    ``reservedMemory`` and ``reservedSystemCPUs``. ``places`` has the source location of each key, and
+    ``notes`` describe the ignored input.
     """
 
     policy: PolicyName = PolicyName.NONE
@@ -110,7 +112,12 @@ class ScenarioKubelet(KubeletSettings):
 
 
 class Enforcement(StrEnum):
-    """Who applies the strategy."""
+    """The mechanism that applies the strategy.
+
+    ``kubelet`` is a kubelet with KEP-6007, and ``preferred`` is numaplace's GetPreferredAllocation alone.
+    ``steering`` and ``gate`` also steer the Topology Manager, without and with the binding gate. With
+    ``nri``, numaplace assigns CPUs and memory itself.
+    """
 
     OFF = "off"
     KUBELET = "kubelet"
@@ -127,7 +134,7 @@ class Enforcement(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """An anonymous allocation on one NUMA node from the start."""
+    """An entry of ``allocated``: resources of one NUMA node that an anonymous pod holds from the start."""
 
     where: str
     key: str
@@ -137,7 +144,7 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """What a container has from the start: exclusive CPUs, memory by sets of NUMA nodes, devices."""
+    """A container's initial allocations: exclusive CPUs, memory by sets of NUMA nodes, and devices."""
 
     container: str
     cpus: frozenset[int] = frozenset()
@@ -147,7 +154,7 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Running:
-    """A pod that runs from the start, and where."""
+    """A pod that runs from the start, with its containers' allocations."""
 
     pod: Pod
     held: tuple[Held, ...] = ()
@@ -162,7 +169,7 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """A pod goes, if it was admitted."""
+    """A pod is deleted. That has no effect if it was rejected."""
 
     name: str
     namespace: str = DEFAULT_NAMESPACE
@@ -182,12 +189,12 @@ Step = Create | Delete | Health
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """A machine, a kubelet, and what happens.
+    """A machine, its kubelet's and numaplace's settings, and the steps to run.
 
-    ``enforcement_place`` is that key's source location. ``notes`` describe input that has no effect.
-    ``attached`` are the resources whose own plugins publish their topology, which steering cannot change.
-    ``variables`` is the setting of that name. ``states_closest``: the file sets ``preferClosestNUMANodes``.
-    ``kubelet_versions`` is ``steering.kubeletVersions``.
+    ``enforcement_place`` is the source location of the key ``enforcement``. ``notes`` describe input that has
+    no effect. ``attached`` are the resources whose own plugins publish their topology, which steering cannot
+    change. ``variables`` is the setting of that name. ``states_closest`` is true if the file sets
+    ``preferClosestNUMANodes``. ``kubelet_versions`` is ``steering.kubeletVersions``.
 
     numaplace serves its ``own`` resources without a vendor's plugin. The other resources' plugins choose
     their devices, but only break ties for those in ``numaplace_first``.

@@ -1,6 +1,6 @@
-"""The ``running`` section: pods that run from the start, with exactly what their containers hold.
+"""The ``running`` section: pods that run from the start, with their containers' exact allocations.
 
-A pod is written as in a step ``create``, with a list ``holds``.
+A pod is written as in a ``create`` step, with an additional list ``holds``.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from numaplace.simulate.scenario.records import Held, Machine, Running
 
 
 def read_running(keys: Keys, machine: Machine) -> Iterator[Running]:
-    """Yield the pods. No CPU and no device is held twice, and all of them are the machine's."""
+    """Yield the pods, and check that each held CPU and device exists and is held only once."""
     checks = _Checks(machine)
     seen: set[PodKey] = set()
     for number, one in enumerate(keys.mappings("running")):
@@ -30,7 +30,7 @@ def read_running(keys: Keys, machine: Machine) -> Iterator[Running]:
         pod = read_pod_manifest(one) if is_manifest(one) else read_short_pod(one)
         if pod is None:
             continue
-        # A slash is in no name: no pod of a step has this uid.
+        # The UIDs of the steps' pods have no slash, so this one is unique.
         pod = replace(pod, uid=PodUid(f"running/{number}"))
         if pod.name and pod.key in seen:
             one.problem(f'a pod named "{pod.name}" is already running', name="name")
@@ -48,7 +48,7 @@ def read_running(keys: Keys, machine: Machine) -> Iterator[Running]:
 
 
 class _Checks:
-    """What the machine has, and who has named it already."""
+    """Checks that each held CPU and device exists on the machine, and is held only once."""
 
     def __init__(self, machine: Machine) -> None:
         self.numa_nodes = list(machine.ids)

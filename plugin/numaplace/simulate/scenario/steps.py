@@ -29,7 +29,7 @@ from numaplace.simulate.scenario.records import (
 KINDS = ("create", "delete", "unhealthy", "healthy")
 MAX_REPLICAS = 1000
 MAX_PODS = 20_000
-"""All pods that the workloads of a scenario expand to."""
+"""The limit on all pods that the workloads of a scenario expand to."""
 
 Devices = Mapping[ResourceName, tuple[Device, ...]]
 
@@ -46,10 +46,10 @@ _POD: Kind[tuple[str, str]] = Kind("a pod's name, or namespace/name", _parse_pod
 def read_steps(
     keys: Keys, devices: Devices, *, running: Sequence[Running], manifests: Iterable[Keys] = ()
 ) -> tuple[tuple[Step, ...], tuple[str, ...]]:
-    """Return the steps, then one for each pod of ``manifests``; and notes about what creates no pod.
+    """Return the steps, and notes about objects that create no pod.
 
-    A name is created once before it is deleted, and deleted after it was created. The pods that run from the
-    start were created before.
+    A step is appended for each pod of ``manifests``. A pod must exist when it is deleted, and must not exist
+    when it is created. The ``running`` pods exist from the start.
     """
     history = _History(devices, running)
     if isinstance(keys.section.entries.get("steps"), Section):
@@ -157,7 +157,7 @@ class _History:
 
 
 def _oldest_first(workloads: Sequence[Workload]) -> Iterator[Workload]:
-    """Sort the stored pods among themselves: kubectl lists them by name, but they arrived by age."""
+    """Sort the pods from an API server by age, as kubectl lists them by name. Others keep their place."""
     stored = iter(sorted(filter(attrgetter("created"), workloads), key=attrgetter("created")))
     return (next(stored) if workload.created else workload for workload in workloads)
 

@@ -1,8 +1,8 @@
 """Finds the pod templates in an object of any kind, and how many pods each has.
 
-The counts on the way to a template multiply, as in a RayCluster, LeaderWorkerSet, JobSet, PyTorchJob, MPIJob
-and Volcano's Job: ``replicas: 2`` above a group with ``size: 3`` gives six pods. No controller is
-reimplemented, so a note shows the result.
+The counts of all mappings above a template multiply, as in a RayCluster, LeaderWorkerSet, JobSet, PyTorchJob,
+MPIJob and Volcano's Job: ``replicas: 2`` above a group with ``size: 3`` gives six pods. This only
+approximates the controllers, so a note shows the user the resulting counts.
 
 A template is a PodTemplateSpec, with ``metadata`` and ``spec``, or a *bare* PodSpec, as in KServe and Grove.
 """
@@ -20,12 +20,15 @@ from numaplace.config.yamlfile.kinds import integer
 COUNT = integer(0, 2**31 - 1)
 _PATCH = re.compile("override|patch", re.IGNORECASE)
 _BARE_KEYS = ("template", "worker", "podSpec")
-"""Under other keys, a list of containers usually adds sidecars to a pod that the controller defines."""
+"""The keys that may hold a bare PodSpec.
+
+Under other keys, a list of containers usually adds sidecars to a pod that the controller defines.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """A PodTemplateSpec. ``role`` tells it from the object's others, such as ``worker``; it may be empty."""
+    """A PodTemplateSpec. Its optional ``role``, such as ``worker``, distinguishes an object's templates."""
 
     role: str
     keys: Keys
@@ -85,7 +88,10 @@ class _Search:
             self.unread += _resources_in("", template.keys)
 
     def _group_size(self, keys: Keys) -> int:
-        """Return the pods of one replica of a RoleBasedGroup's role. Elsewhere, ``size`` may be bytes."""
+        """Return the number of pods in one replica of a RoleBasedGroup's role.
+
+        For other kinds it is 1, because their ``size`` may be a number of bytes.
+        """
         if not self._is_role_based:
             return 1
         return _count(keys.mapping("leaderWorkerSet") or keys, "size", 1)
@@ -128,7 +134,7 @@ def _count(keys: Keys, name: str, default: int) -> int:
 
 
 def _factor(keys: Keys) -> int:
-    """Return the factor that a mapping's counts are for the templates below it."""
+    """Return the factor by which a mapping's counts, such as ``replicas``, multiply its templates."""
     least = _count(keys, "minReplicas", -1)
     replicas = max(_count(keys, "replicas", _count(keys, "instances", 1 if least < 0 else least)), least)
     parallelism = _count(keys, "parallelism", 1)
@@ -140,7 +146,7 @@ def _factor(keys: Keys) -> int:
 
 
 def _share(keys: Keys, name: str, item: str) -> int:
-    """Return the factor for only one key of a mapping, or for the item with that name in the key's list."""
+    """Return the factor that applies only to the key ``name``, or to the entry ``item`` of its list."""
     if name == "workerTemplate":
         # A LeaderWorkerSet's size includes the leader.
         has_leader = bool(items_at(keys.section, "leaderTemplate", "spec", "containers"))
@@ -165,7 +171,7 @@ def _kserve_workers(keys: Keys) -> int:
 
 
 def _role_of(key: str) -> str:
-    """Return ``head`` for ``headGroupSpec``, ``Worker`` as it is, and nothing for ``template``."""
+    """Derive a role from a key: ``headGroupSpec`` gives ``head``, and ``template`` gives none."""
     if key.endswith("Pattern"):  # It says how a RoleBasedGroup's role is deployed.
         return ""
     return re.sub(r"(?i)(group|pod|job)?(template|spec)?$", "", key, count=1)

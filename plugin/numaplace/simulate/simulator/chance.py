@@ -1,4 +1,4 @@
-"""What a scenario comes to by chance: the kubelet offers and takes devices in random order.
+"""Counts a scenario's outcomes over many runs, because the kubelet offers and takes devices in random order.
 
 One run shows one possible outcome; many runs show how likely each is.
 """
@@ -16,9 +16,9 @@ from numaplace.simulate.simulator.run import Run, simulate
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """One container of the pod created in ``step``: in how many runs it was on which NUMA nodes.
+    """The distribution of one container's NUMA nodes over the runs. Its pod is created in ``step``.
 
-    In the others it was refused.
+    ``nodes`` counts the runs by the container's NUMA nodes. In the remaining runs, the pod was rejected.
     """
 
     step: int

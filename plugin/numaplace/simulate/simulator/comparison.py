@@ -1,7 +1,7 @@
-"""The same steps under several settings: without numaplace, with each goal, with NRI.
+"""Runs the same steps under several settings: without numaplace, with each goal, and with NRI.
 
-What the settings do not differ in is as the scenario says: the machine, the kubelet's configuration, weights,
-what is in use from the start.
+Everything else stays as the scenario has it: the machine, the kubelet's configuration, the weights and the
+initial allocations.
 """
 
 from __future__ import annotations
@@ -33,15 +33,15 @@ from numaplace.util.errors import InputError, ScenarioError
 _WAYS = {Enforcement.STEERING: "no gate", Enforcement.KUBELET: "KEP-6007", Enforcement.NRI: "nri"}
 
 MAX_RUN_WORK = 100_000
-"""Containers times the sets of NUMA nodes that they get hints for; a run of it takes a few seconds."""
+"""The limit on the containers times the sets of NUMA nodes that get hints. Such a run takes a few seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One way to run the steps. ``by_chance``: a kubelet picks devices at random, so it is run many times.
+    """One way to run the steps. If it picks devices ``by_chance``, it is run many times.
 
-    ``always`` sets ``steering.mode: always``. ``unsteered`` only changes the title: the kubelet aligns, so a
-    goal would do more than ``preferred``.
+    ``always`` sets ``steering.mode: always``. ``unsteered`` only changes the title. It marks ``preferred``
+    under an aligning kubelet, where the chart's goal would also steer.
     """
 
     enforcement: Enforcement
@@ -118,7 +118,10 @@ def _wanted(scenario: Scenario) -> Strategy:
 
 
 def affordable_runs(scenario: Scenario) -> int:
-    """Return how many runs of the kubelet alone fit in four times the limit; ``InputError`` beyond it."""
+    """Return how many runs of the kubelet alone fit in four times ``MAX_RUN_WORK``.
+
+    Raises ``InputError`` if a single run exceeds that limit.
+    """
     machine = scenario.machine
     hinted = {node.id for node in machine.numa_nodes if node.cpus}
     hinted.update(node for devices in machine.devices.values() for device in devices for node in device.nodes)
@@ -141,7 +144,7 @@ def compare(
     seed: int,
     progress: Callable[[], None] = lambda: None,
 ) -> Iterator[Compared]:
-    """Yield what comes of each setting. ``runs`` and ``seed`` are for those that depend on chance.
+    """Yield the result of each setting. ``runs`` and ``seed`` are for the settings with random results.
 
     ``progress`` is called after each run.
     """
@@ -191,7 +194,7 @@ def _compared(
 
 
 def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
-    """Return the scenario under a setting. With NRI, numaplace has the kubelet's policies in its place."""
+    """Return the scenario under a setting. With NRI, numaplace takes over the kubelet's policies."""
     placement = replace(scenario.placement, strategy=setting.strategy)
     gains_goal = scenario.placement.strategy is Strategy.NONE and setting.strategy is not Strategy.NONE
     if gains_goal and not scenario.states_closest:
@@ -227,7 +230,7 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
 
 
 def _with_marker(step: Step) -> Step:
-    """Return the step with the markers that a pod gets in a labelled namespace."""
+    """Return the step with the markers (``core.steering``) that are injected in a labelled namespace."""
     if not isinstance(step, Create):
         return step
     pod = step.pod
@@ -256,7 +259,7 @@ def _with_policies_of(kubelet: ScenarioKubelet, placement: PlacementSettings) ->
 
 
 def _managed(share: Share, *, cpus: bool, memory: bool) -> Share:
-    """Return the share without CPUs or memory that no manager assigns."""
+    """Return the initial allocation without the CPUs or memory that no manager assigns."""
     amounts = {
         name: amount
         for name, amount in share.amounts.items()

@@ -28,7 +28,7 @@ def run_document(run: Run) -> dict[str, Any]:
 
 
 def spreads_document(spreads: Sequence[Spread], *, runs: int, seed: int) -> dict[str, Any]:
-    """Return ``{"runs": n, "seed": s, "containers": [...]}``: how often each was on which NUMA nodes."""
+    """Return ``{"runs": n, "seed": s, "containers": [...]}``, which counts each container's outcomes."""
     return {
         "runs": runs,
         "seed": seed,
@@ -81,7 +81,7 @@ def numa_list(mask: int | None) -> list[int] | None:
 
 
 def _steering(steered: Sequence[Steered]) -> dict[str, Any]:
-    """Return the key ``steering``: the first set, and those that replaced it; empty without steering."""
+    """Return the key ``steering``, if there are decisions. All but the first are in ``renewed``."""
     if not steered:
         return {}
     first, *others = map(_steered, steered)

@@ -1,4 +1,4 @@
-"""Why a pod landed where it did, or why not: every NUMA node set with each resource's hint."""
+"""Explains a simulated pod's placement or rejection, with each resource's hint for every NUMA node set."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from numaplace.util.errors import InputError
 
 @dataclass(frozen=True, slots=True)
 class Lack:
-    """A resource of which a NUMA node set has too little ``free``. In CPUs, bytes or devices."""
+    """A resource of which a NUMA node set has too little. Amounts are CPUs, bytes or devices."""
 
     resource: ResourceName
     free: int
@@ -42,10 +42,10 @@ class Lack:
 class MaskView:
     """One NUMA node set in one decision.
 
-    ``hints`` holds each resource's hint for exactly this set; a resource that is not in it does not offer
-    the set, and is in ``vetoes`` unless it has no preference. Of ``withheld`` resources the plugin shows no
-    topology of free devices there. ``merged`` is the set as a candidate, None if the
-    policy did not get to compare it; ``lost_by`` is the rule by which the chosen candidate beats it.
+    ``hints`` has each resource's hint for exactly this set. A resource without such a hint is in ``vetoes``,
+    unless it has no preference at all. ``withheld`` are the resources whose free devices on this set are
+    published without topology, by steering. ``merged`` is the set's merged hint, or ``None`` if the policy
+    never compared it. ``lost_by`` is the rule by which the chosen hint beats it.
     """
 
     mask: int
@@ -62,10 +62,11 @@ class MaskView:
 class DecisionView:
     """One decision of the Topology Manager, for a container, or for the whole pod (``container`` is empty).
 
-    ``needs`` are the amounts asked for of the resources with hints, ``indifferent`` those that any
-    NUMA node suits. ``unheard`` is memory of which no NUMA nodes have enough: its manager offers no set at
-    all, and the decision is made without it. ``masks`` are single NUMA nodes and all sets that some
-    resource offers or that competed, narrow ones first.
+    ``needs`` are the requested amounts of the resources with hints, and ``indifferent`` the resources that
+    any NUMA node suits. ``unheard`` is the requested memory that no set of NUMA nodes can provide: the memory
+    manager then gives no hint at all, and the decision is made without it. ``masks`` has each single NUMA
+    node, and each set that was hinted or compared, the narrowest first. ``structural`` is the mask that would
+    be chosen without scores.
     """
 
     container: str
@@ -81,7 +82,7 @@ class DecisionView:
 
 @dataclass(frozen=True, slots=True)
 class Leftover:
-    """CPUs that an ended init container still holds: none of its pod's later containers took them over."""
+    """CPUs that a finished init container still holds, because no later container has reused them."""
 
     pod: str
     container: str
@@ -92,9 +93,10 @@ class Leftover:
 class Explanation:
     """A pod's admission and all that led to it.
 
-    ``policy``, ``scope`` and ``options`` are the Topology Manager's, or numaplace's where it decides as one.
-    ``plugin`` are the plugin's options, None if it does not decide. ``leftovers`` are those of the pods that
-    were there before. ``cause`` has a rejection only if the simulated kubelet has the same reason.
+    ``policy``, ``scope`` and ``options`` are the Topology Manager's, or numaplace's if it replaces that
+    manager through NRI. ``plugin`` has the options for GetPreferredAllocation, or is ``None`` if numaplace
+    does not choose devices. ``leftovers`` belong to the pods that were already running. ``cause`` has a
+    rejection only if the simulated kubelet gave the same reason.
     """
 
     created: Created
@@ -262,7 +264,7 @@ def _gives_memory(pod: Pod, use: Sequence[NodeUse]) -> bool:
 
 
 def _needs(pod: Pod, name: str) -> dict[ResourceName, int]:
-    """Return what the container, or the whole pod, asks the managers for: CPUs, bytes, devices."""
+    """Return the CPUs, bytes and devices that the container, or the whole pod, requests from the managers."""
     for container in pod.in_order:
         if container.name == name:
             cpus = exclusive_cpus(pod, container)
@@ -273,7 +275,7 @@ def _needs(pod: Pod, name: str) -> dict[ResourceName, int]:
 def _lacks(
     mask: int, vetoes: Sequence[ResourceName], needs: Amounts, *, use: Sequence[NodeUse]
 ) -> Iterator[Lack]:
-    """Yield what the set has too little of. Resources that are missing for another reason are left out."""
+    """Yield each vetoing resource of which the set has too little. A veto may also have another reason."""
     nodes = frozenset(nodes_of(mask))
     for resource in vetoes:
         free = sum(max(0, one.free(resource)) for one in use if one.id in nodes)

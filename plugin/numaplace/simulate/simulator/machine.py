@@ -1,4 +1,4 @@
-"""A scenario's hardware in the forms that the managers take, and what the node reserves of it."""
+"""Converts a scenario's hardware to the managers' types, and computes the node's reservations."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def numa_topology(machine: Machine) -> NumaTopology:
 def cpu_topology(machine: Machine) -> CpuTopology:
     """Return the CPUs by NUMA node, socket, last-level cache and core; ``InputError`` without any CPU.
 
-    By default a NUMA node is a socket, a socket shares one cache, a CPU is a core.
+    By default, each NUMA node is a socket, each socket has one cache, and each CPU is a core.
     """
     groups = machine.cpu_groups
     socket_of = _owners(groups, "sockets")
@@ -50,9 +50,9 @@ def _owners(groups: CpuGroups, name: str) -> dict[int, int]:
 
 
 def capacity(machine: Machine) -> dict[ResourceName, int]:
-    """Return what the node has: thousandths of a CPU, and bytes by type.
+    """Return the sum of the NUMA nodes' resources: thousandths of a CPU, and bytes by type.
 
-    CPUs and memory that no NUMA node has were left out of the scenario: they are not in it.
+    A resource that no NUMA node has is omitted, because the scenario does not describe it.
     """
     total: Counter[ResourceName] = Counter({CPU: 1000 * sum(len(node.cpus) for node in machine.numa_nodes)})
     for node in machine.numa_nodes:
@@ -61,7 +61,7 @@ def capacity(machine: Machine) -> dict[ResourceName, int]:
 
 
 def node_fit(settings: ScenarioKubelet, machine: Machine) -> NodeFit:
-    """Return what the node has for pods."""
+    """Return the node's allocatable resources and its limit of pods."""
     reservation = reserved_memory_bytes(settings, machine)
     reservation[CPU] = settings.reservation.millicores
     there = capacity(machine)
@@ -70,9 +70,9 @@ def node_fit(settings: ScenarioKubelet, machine: Machine) -> NodeFit:
 
 
 def reserved_memory_bytes(settings: ScenarioKubelet, machine: Machine) -> dict[ResourceName, int]:
-    """Return what the node keeps of memory and hugepages, which ``reservedMemory`` has to add up to.
+    """Return the memory and hugepages that the node reserves, which ``reservedMemory`` has to add up to.
 
-    If the scenario states no reservation, it is just that.
+    If the scenario states no reservation, the sum of ``reservedMemory`` is used.
     """
     if settings.reservation.numa_memory and not settings.states_reservation:
         return stated_reservation(settings)
@@ -80,7 +80,7 @@ def reserved_memory_bytes(settings: ScenarioKubelet, machine: Machine) -> dict[R
 
 
 def stated_reservation(settings: ScenarioKubelet) -> dict[ResourceName, int]:
-    """Return what ``reservedMemory`` adds up to."""
+    """Return the sum of ``reservedMemory`` over all NUMA nodes."""
     total: Counter[ResourceName] = Counter()
     for one in settings.reservation.numa_memory:
         total.update(one.limits)

@@ -1,4 +1,4 @@
-"""The managers' policies that the scenario's kubelet section configures, or what is wrong with it."""
+"""Builds the managers' policies from a scenario's ``kubelet`` section, or reports its problems."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ T = TypeVar("T")
 class Managers:
     """The policies of one node. ``merge`` is None under the Topology Manager's policy ``none``.
 
-    With an ``allocator`` the kubelet's managers do nothing: ``cpu`` and ``memory`` are numaplace's, and
-    ``options`` are those of its decisions.
+    ``allocator`` is set if numaplace assigns CPUs and memory through NRI. The kubelet's managers then do
+    nothing, and ``cpu``, ``memory`` and ``options`` are numaplace's.
     """
 
     topology: NumaTopology
@@ -72,7 +72,7 @@ def managers_for(scenario: Scenario) -> Managers:
 
 
 def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
-    """Return numaplace's own managers; ``ScenarioError`` where the kubelet has some, too."""
+    """Return numaplace's own managers. Raises ``ScenarioError`` if the kubelet's are enabled too."""
     settings, machine, placement = scenario.kubelet, scenario.machine, scenario.placement
     place = f"{scenario.enforcement_place}: placement.enforcement"
     theirs = {
@@ -98,7 +98,7 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
 
 
 def _pinned_memory(settings: ScenarioKubelet, machine: Machine) -> MachineMemory:
-    """Return the memory of the NUMA nodes without what the kubelet's ``reservedMemory`` names."""
+    """Return the memory of the NUMA nodes, less the kubelet's ``reservedMemory``."""
     sizes = {node.id: node.sizes for node in machine.numa_nodes}
     reserved = reserved_memory(
         settings.reservation.numa_memory, nodes=machine.ids, reservation=stated_reservation(settings)
@@ -108,7 +108,10 @@ def _pinned_memory(settings: ScenarioKubelet, machine: Machine) -> MachineMemory
 
 
 def _check_reserved(reserved: Mapping[int, Mapping[ResourceName, int]], machine: Machine) -> None:
-    """Refuse what makes the kubelet's unsigned numbers wrap around: it would see nearly unlimited memory."""
+    """Reject a reservation above a NUMA node's memory.
+
+    The kubelet's unsigned numbers would wrap around, and it would see nearly unlimited memory.
+    """
     for node in machine.numa_nodes:
         in_hugepages = sum(size for type_, size in node.sizes.items() if type_ != MEMORY)
         for type_, kept in reserved[node.id].items():

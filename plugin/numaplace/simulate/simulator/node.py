@@ -43,9 +43,9 @@ ANONYMOUS = "allocated"
 
 
 class SimulatedNode:
-    """One node. ``kubelet`` admits and deletes pods; the rest reads, or changes devices' health and topology.
+    """One node. ``kubelet`` admits and deletes pods. The methods read its state, or change its devices.
 
-    ``allocated`` is called with every container that has all its resources.
+    ``allocated`` is called for each container as soon as it has all its resources.
     """
 
     def __init__(
@@ -108,7 +108,7 @@ class SimulatedNode:
             self.devices.adopt(uid, held.container, resource=resource, nodes=nodes)
 
     def snapshot(self, admitting: Pod, offered: IdsByResource | None = None) -> Snapshot:
-        """Return the state that the daemon builds from PodResources and its own grants."""
+        """Return the state that the daemon would build from PodResources and its own Allocate calls."""
         self._listed = {
             uid: self._listed.get(uid) or self._list(uid, self.kubelet.pods.get(uid))
             for uid in sorted(self.kubelet.devices.active - {admitting.uid})
@@ -138,7 +138,7 @@ class SimulatedNode:
         return PodUse(*(pod.key if pod else ("", uid)), tuple(containers))
 
     def view(self) -> NodeView:
-        """Return all holdings, also those that ended init containers keep, without a policy."""
+        """Return a view, without a policy, of all allocations, including finished init containers'."""
         pods = []
         for uid in sorted(self.kubelet.devices.active):
             pod = self.kubelet.pods.get(uid)
@@ -211,7 +211,7 @@ class SimulatedNode:
 
     @property
     def reserved_in_use(self) -> frozenset[int]:
-        """The reserved CPUs that containers hold all the same: the kubelet takes whole cores by its count."""
+        """The reserved CPUs that containers hold anyway, as can happen when the kubelet takes whole cores."""
         return self._exclusive_cpus - self.cpu_policy.allocatable
 
     @property
@@ -264,7 +264,7 @@ class SimulatedNode:
 
 
 class _LastProvider(StatefulProvider[MemoryState]):
-    """The memory manager is called last, and so knows when a container has everything."""
+    """The memory manager. It allocates last, so it can report that a container has all its resources."""
 
     def __init__(self, managers: Managers, allocated: Allocated) -> None:
         super().__init__(managers.memory)

@@ -1,6 +1,6 @@
-"""numaplace as the node's CPU and memory manager, beside a kubelet that pins and aligns nothing.
+"""Simulates numaplace as the node's CPU and memory manager, beside a kubelet that pins and aligns nothing.
 
-It makes the daemon's calls (``core.pinning.lifecycle``) at the same moments.
+It calls ``core.pinning.lifecycle`` at the same moments as the daemon does.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from numaplace.util.errors import AllocationError
 
 
 class PinningPlugin(PreferredPlugin):
-    """The plugin of a node whose CPUs and memory ``allocator`` gives."""
+    """The plugin of a node whose CPUs and memory are assigned by ``allocator``."""
 
     def __init__(self, allocator: Allocator, vendors: Vendors, *, foreign: Collection[ResourceName]) -> None:
         super().__init__(allocator.settings, vendors, foreign=foreign)
@@ -92,7 +92,7 @@ class PinningPlugin(PreferredPlugin):
         self._show(node, self._ledger)
 
     def uses(self, node: SimulatedNode, planned: PodPlan) -> Iterator[tuple[NodeUse, ...]]:
-        """Yield the node's use as each decision of the plan has found it."""
+        """Yield the node's allocations as they were before each decision of the plan."""
         before: dict[str, ContainerPlan] = {}
         seen = None
         for name, one in planned.containers.items():

@@ -1,7 +1,7 @@
-"""The plugin's part under a stock kubelet: GetPreferredAllocation, answered by the placement engine.
+"""Simulates numaplace's GetPreferredAllocation under a stock kubelet, with the real placement code.
 
-What the daemon reads from the PodResources API, and the requests that it gets from the API server, are taken
-from the managers and the scenario here, complete and in time.
+The daemon reads allocations from the PodResources API, and pod requests from the API server. Here both come
+from the simulated managers and the scenario, so they are always complete and current.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _T = TypeVar("_T")
 
 
 class PreferredPlugin:
-    """Plugins for all resources of a node but the ``foreign`` ones. ``step`` is their clock.
+    """Chooses the devices of all resources except the ``foreign`` ones. The number ``step`` is its clock.
 
     ``settings.follow_cpus`` is for Topology Manager policy ``none`` only.
     """
@@ -100,7 +100,7 @@ class PreferredPlugin:
         return decided.placement.ids
 
     def _learn_bridges(self, node: SimulatedNode, name: ResourceName, resource: Resource) -> None:
-        """Learn the bridges that the daemon would have learned before the pod came."""
+        """Learn from the vendor plugin's preferences which GPUs are bridged, as the daemon does early on."""
         for gpus in unknown_gpus(
             resource, node.hardware(name).values(), known=node.located[name].bridges.known
         ):
@@ -133,7 +133,7 @@ class PreferredPlugin:
         return self._freed.get(resource, {})
 
     def freed(self, node: SimulatedNode, uid: PodUid) -> None:
-        """Note that a pod's devices are freed now; call it before that."""
+        """Record the time at which a pod's devices are freed. Call it while the pod still holds them."""
         for container in node.devices.containers_of(uid):
             for resource, ids in node.devices.held(uid, container).items():
                 self._freed.setdefault(resource, {}).update(dict.fromkeys(ids, float(self.step)))

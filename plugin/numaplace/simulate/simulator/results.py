@@ -31,15 +31,17 @@ class HeldDevices:
 
 @dataclass(frozen=True, slots=True)
 class ContainerResult:
-    """What one container got, right after its pod's admission; nothing in a refused pod.
+    """A container's allocations right after its pod's admission. They are empty if the pod was rejected.
 
-    ``affinity`` is the Topology Manager's mask, None for no preference. ``structural`` is the mask without
-    scores, ``rule`` what decided, ``candidates`` the merged hints that competed, by rising mask; under the
-    Topology Manager's policy ``none`` they are the plugin's first placement, if it made one. ``pairs`` are
-    those of its devices whose place on the PCI bus is known, whoever has chosen them. ``lacking`` says what
-    the container runs without, where numaplace gives CPUs and memory. ``variables`` are its
-    ``NUMAPLACE_GPU_*`` variables. The vendors' plugins of the resources ``with_preference`` choose devices
-    also without numaplace.
+    ``affinity`` is the Topology Manager's mask, or ``None`` for no preference. ``structural`` is the mask
+    that would be chosen without scores, and ``rule`` is the rule that decided. ``candidates`` are the merged
+    hints that were compared, in the order of their masks. Under the Topology Manager's policy ``none``, these
+    fields describe the plugin's first placement, if it made one.
+
+    ``pairs`` are the pairs of its devices whose PCI paths are known, whichever component chose them.
+    ``lacking`` names the resources that the container did not get, if numaplace assigns CPUs and memory.
+    ``variables`` are its ``NUMAPLACE_GPU_*`` variables. ``with_preference`` are the resources whose vendor
+    plugins choose devices even without numaplace.
     """
 
     name: str
@@ -60,9 +62,10 @@ class ContainerResult:
 
     @property
     def numa_nodes(self) -> tuple[int, ...]:
-        """Where its CPUs, memory and devices are, which need not be where it was aligned to.
+        """The NUMA nodes of its CPUs, memory and devices, which may differ from its ``affinity``.
 
-        A device that is near several NUMA nodes is wherever the rest is, if that is one of them.
+        A device with several NUMA nodes counts only for those that the container uses anyway, if there are
+        any.
         """
         each = [nodes for held in self.devices.values() for nodes in held.nodes_of_each]
         touched = {*self.cpu_nodes, *(nodes[0] for nodes in each if len(nodes) == 1)}
@@ -75,10 +78,11 @@ class ContainerResult:
 
 @dataclass(frozen=True, slots=True)
 class Steered:
-    """What the plugin published before a decision of the Topology Manager.
+    """The steering decision that was published before one decision of the Topology Manager.
 
-    The decision is for ``container``, or for the whole pod (empty), which asks for ``resources``. ``stock``
-    is what a kubelet does that sees all topology; None if nothing of these resources is withheld.
+    That decision is for ``container``, or for the whole pod if ``container`` is empty. ``resources`` are the
+    requested resources. ``stock`` is the result with true topology, or ``None`` if steering hides no topology
+    of these resources.
     """
 
     container: str
@@ -89,9 +93,9 @@ class Steered:
 
 @dataclass(frozen=True, slots=True)
 class Created:
-    """A pod was created: admitted, or refused with the kubelet's reason.
+    """A pod was created, and was either admitted or rejected with the kubelet's reason.
 
-    ``steering`` are the sets that were published, in their order; empty without steering.
+    ``steering`` has the published steering decisions in their order. It is empty without steering.
     """
 
     step: int
@@ -106,7 +110,7 @@ class Created:
 
 @dataclass(frozen=True, slots=True)
 class Deleted:
-    """A pod was deleted; ``held`` is false for one that had been refused."""
+    """A pod was deleted. ``held`` is false if it had been rejected."""
 
     step: int
     pod: str
@@ -130,7 +134,7 @@ StepResult = Created | Deleted | HealthChanged
 class NodeUse:
     """One NUMA node: allocatable and allocated CPUs, bytes and devices by resource.
 
-    A device of two NUMA nodes counts on both. CPU and memory are there if their manager allocates.
+    A device with two NUMA nodes counts on both. CPUs and memory appear only if their manager assigns them.
     """
 
     id: int
@@ -138,5 +142,5 @@ class NodeUse:
     allocated: Mapping[ResourceName, int]
 
     def free(self, resource: ResourceName) -> int:
-        """Return what is left; negative while unhealthy devices are held."""
+        """Return the free amount. It can be negative while containers hold unhealthy devices."""
         return self.allocatable.get(resource, 0) - self.allocated.get(resource, 0)

@@ -44,7 +44,7 @@ Observer = Callable[[tuple[NodeUse, ...]], None]
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """The results of all steps, and the node in the end, with the reserved CPUs that containers hold.
+    """The results of all steps, the node's final allocations, and the reserved CPUs that containers hold.
 
     ``poorly_linked`` counts the containers whose GPUs have fewer linked pairs than the machine allows.
     ``separated`` counts the admitted pods of which two containers share no NUMA node.
@@ -61,8 +61,8 @@ class Run:
 class Simulator:
     """A node and its pods. Not for use by several threads.
 
-    ``observe`` is called with the node's use whenever the Topology Manager is about to decide. ``seed``
-    makes the kubelet's order of devices random. numaplace does not choose the devices of ``foreign``
+    ``observe`` is called with the node's allocations whenever the Topology Manager is about to decide.
+    ``seed`` makes the kubelet's order of devices random. numaplace does not choose the devices of ``foreign``
     resources, whatever the enforcement. ``vendors`` replace the models of the vendors' plugins, and
     ``answer`` replaces GetPreferredAllocation wherever numaplace does not respond to it.
     """
@@ -77,7 +77,7 @@ class Simulator:
         vendors: Vendors | None = None,
         foreign: Collection[ResourceName] = (),
     ) -> None:
-        """Make the node with its initial state; ``ScenarioError`` where a kubelet would not start."""
+        """Create the node in its initial state. Raises ``ScenarioError`` if a kubelet would not start."""
         self._vendors = vendors_of(scenario.machine) if vendors is None else vendors
         relayed = {name: plugin for name, plugin in self._vendors.items() if name not in scenario.own}
         chosen = frozenset(scenario.machine.devices) - scenario.own - scenario.numaplace_first
@@ -160,7 +160,7 @@ class Simulator:
         )
 
     def _runs(self, pod: Pod) -> None:
-        """Note a pod that has all that it holds."""
+        """Record a running pod, once all its resources are allocated."""
         self._pods[pod.key] = pod
         if self._steering is not None:
             self._steering.admitted(pod)
@@ -202,7 +202,7 @@ class Simulator:
             self._steering.allocated(pod, container)
 
     def _containers(self, pod: Pod, outcome: Outcome, planned: PodPlan | None) -> Iterator[ContainerResult]:
-        """Yield the containers that were considered: all of an admitted pod, of another up to the failure."""
+        """Yield the results of all containers; for a rejected pod, only of those up to the failure."""
         decisions = {decision.container: decision for decision in outcome.decisions}
         for container in pod.in_order:
             decision = decisions.get(container.name, decisions.get(""))
@@ -210,7 +210,8 @@ class Simulator:
                 return
             result = self._container(pod, container, decision, admitted=outcome.admitted)
             if planned is not None:
-                # The plan decides; what the plugin answers to the kubelet follows from it.
+                # Under NRI the plan decides. The responses to GetPreferredAllocation only follow it, so they
+                # are not shown.
                 result = replace(result, placements={}, lacking=planned.containers[container.name].lacking)
             yield result
 
@@ -263,7 +264,7 @@ def _decided(result: ContainerResult, decision: Decision, everywhere: int) -> Co
 
 
 def _placed(result: ContainerResult) -> ContainerResult:
-    """Return the result with what the plugin decided for the first resource that it had a choice of."""
+    """Add the plugin's decision for the first resource for which it had a choice to the result."""
     for placement in result.placements.values():
         choice = placement.choice
         if choice.rule is not None:
@@ -291,7 +292,8 @@ def simulate(
     simulator = Simulator(scenario, seed=seed, answer=answer, foreign=foreign)
     results = []
     for number, step in enumerate(scenario.steps):
-        # Devices can follow foreign ones only if the kubelet allocates those first: for half of the pods.
+        # numaplace's devices can follow foreign ones only if the kubelet allocates those first. Alternate the
+        # order of resources, so that this holds for half of the pods.
         simulator.node.kubelet.devices.backwards = bool(foreign) and number % 2 == 1
         results.append(simulator.play(step, number=number))
         if progress is not None:
@@ -313,7 +315,10 @@ def simulate(
 
 
 def _is_separated(step: Step, result: StepResult) -> bool:
-    """Only containers that run at the same time count: sidecars do, and other init containers do not."""
+    """Return whether two of the pod's containers share no NUMA node.
+
+    Only containers that run at the same time count: sidecars do, and other init containers do not.
+    """
     if not (isinstance(step, Create) and isinstance(result, Created)) or len(result.containers) < 2:
         return False
     lasting = {one.name for one in step.pod.in_order if one.kind is not ContainerKind.INIT}

@@ -17,11 +17,11 @@ from numaplace.simulate.simulator.comparison import Compared, Setting, compare, 
 from numaplace.util.manual import with_installed_paths
 
 BASELINE_RUNS = 10
-"""Under the policy ``none``, the kubelet alone takes random devices, so one run says little."""
+"""Under the policy ``none``, the kubelet alone takes random devices, so it is run several times."""
 
 
 def separation_notes(scenario: Scenario, separated: float, *, seed: int) -> Iterator[str]:
-    """Yield a note if ``separated``, the scenario's own count of such pods, exceeds the kubelet's."""
+    """Yield a note if the scenario separates more pods (``separated``) than the kubelet alone does."""
     if not separated or scenario.enforcement is Enforcement.OFF:
         return
     runs = BASELINE_RUNS if scenario.kubelet.policy is PolicyName.NONE else 1
@@ -31,7 +31,7 @@ def separation_notes(scenario: Scenario, separated: float, *, seed: int) -> Iter
 
 
 def compared_separation_notes(scenario: Scenario, found: Sequence[Compared]) -> Iterator[str]:
-    """Yield one note for each remedy, about the first setting of the tables that needs it.
+    """Yield one note for each remedy, about the first compared setting that needs it.
 
     If the scenario has a strategy, the settings with another are ignored.
     """
@@ -55,7 +55,7 @@ def _note(subject: str, separated: float, *, alone: float, remedy: str) -> str:
 
 
 def _remedy(scenario: Scenario) -> str:
-    """Return how to align whole pods; empty if they are, so that only their size can separate containers."""
+    """Return how to align whole pods; empty if that is done already, and only their size separates them."""
     if scenario.enforcement is Enforcement.NRI:
         return "" if scenario.placement.scope is Scope.POD else "set placement.scope: pod"
     if scenario.kubelet.policy is PolicyName.NONE:

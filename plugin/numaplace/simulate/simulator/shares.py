@@ -1,7 +1,8 @@
-"""The initial state: anonymous amounts that are allocated on one NUMA node from the start.
+"""Applies a scenario's ``allocated`` list: amounts that are in use on one NUMA node from the start.
 
-They are put directly into the managers' states, as pods pinned to that node would have left them: the lowest
-free CPUs and devices, and memory that makes the node one of single-node allocations.
+Each entry (a ``Share``) is put directly into the managers' states, as a pod that is pinned to that NUMA node
+would have left it. It takes the lowest free CPUs and devices. Its memory is a single-node allocation, so the
+memory manager will not group that NUMA node with others.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ def occupy(node: SimulatedNode, shares: Sequence[Share]) -> None:
     """Put the shares into the managers' states. ``ScenarioError`` names each amount that does not fit."""
     problems: list[str] = []
     for number, share in enumerate(shares):
-        uid = PodUid(f"allocated/{number}")  # a slash is in no pod's name
+        uid = PodUid(f"allocated/{number}")  # no pod's name has a slash, so this is unique
         node.kubelet.devices.active.add(uid)
         for resource, amount in share.amounts.items():
             try:

@@ -1,9 +1,10 @@
 """Steering in the simulator: publishes device topology before each admission, as the daemon does.
 
 The daemon's own functions build the kubelet's model from its settings, and the state from a simulated
-PodResources List and the pods' specs. So both are unknown wherever they are unknown to the daemon. The
-topology is renewed before each container under scope ``container``, and before each pod under scope ``pod``.
-Guessing uses the declared requests, or else those of the pods admitted so far.
+PodResources List and the pods' specs. So the simulator knows no more than the daemon would. The topology is
+renewed before each container under scope ``container``, and before each pod under scope ``pod``. Without the
+binding gate, steering assumes the declared requests, or else those of the pods admitted so far.
+``core.steering`` defines the terms.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ def _version_of(scenario: Scenario) -> str:
 
 
 class Publisher(ABC):
-    """Publishes before each decision of the Topology Manager. ``steered`` are the sets since ``begin``."""
+    """Publishes before each decision of the Topology Manager. ``steered`` has the current pod's decisions."""
 
     _EXTRA_RESOURCES: frozenset[ResourceName] = frozenset()
 
@@ -74,7 +75,7 @@ class Publisher(ABC):
         self._settings = scenario.placement
         steerable = self._EXTRA_RESOURCES.union(node.devices.resources) - scenario.attached
         self._known = _model_of(scenario, managers, steerable)
-        # As in the daemon, the kubelet's own reasons come first.
+        # As in the daemon, a reason in the kubelet's configuration takes precedence over an untested version.
         untested = untested_text(_version_of(scenario), allowed=scenario.kubelet_versions)
         is_off = untested and node_refusal(self._known) is None
         self._off = Refusal(Reason.KUBELET_UNTESTED, what=untested) if is_off else None

@@ -1,4 +1,4 @@
-"""What a topology file says about a machine, in any format."""
+"""The description of a machine that the readers of all topology formats return."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def invalid(where: str, value: str, *, expected: str) -> TopologyError:
 
 @dataclass(frozen=True, slots=True)
 class PciDevice:
-    """A GPU or NIC. ``numa`` is ``None`` and ``vendor`` empty if the file does not tell them.
+    """A GPU or NIC. ``numa`` is ``None``, and ``vendor`` is empty, if the file does not state them.
 
     ``rdma`` is false for a NIC that has no RDMA device. Only lstopo lists such NICs beside the others.
     """

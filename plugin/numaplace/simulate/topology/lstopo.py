@@ -34,7 +34,7 @@ _OPENFABRICS_TYPE, _OPENFABRICS_BIT = 3, 1 << 5
 """The ``osdev_type`` of an RDMA device: a number until version 2, and one bit of a mask from version 3."""
 _MAX_BASE_PAGE_BYTES = 64 << 10
 _TWO_LANES = "3.9"
-"""The first digits of the GB/s of two lanes of PCIe 4. The file does not count lanes."""
+"""The start of the link speed, in GB/s, of two PCIe 4 lanes. The file has no number of lanes."""
 
 
 def read_lstopo(topology: Element, *, source: str) -> Hardware:
@@ -127,7 +127,7 @@ class _Reader:
         return list(map(int, words))
 
     def _devices(self, parent: Element, above: PciPath, *, local: frozenset[int]) -> Iterator[PciDevice]:
-        """Yield the GPUs and NICs below an object with the PCI path ``above``, on the ``local`` nodes."""
+        """Yield the GPUs and NICs below an object, whose PCI path is ``above`` and NUMA nodes ``local``."""
         if "nodeset" in parent.attrib:
             nodes = attribute(parent, "nodeset", MASK, source=self._source)
             local &= nodes

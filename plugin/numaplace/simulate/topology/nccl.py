@@ -1,6 +1,7 @@
 """Reads NCCL's XML: a provider's ``NCCL_TOPO_FILE``, or the output of ``NCCL_TOPO_DUMP_FILE``.
 
-Devices get the PCI paths that the daemon gives them on a flat bus with this file as ``host.topologyFile``.
+Devices get the same PCI paths that the daemon gives them in a virtual machine that hides the PCI tree, if
+this file is its ``host.topologyFile``.
 """
 
 from __future__ import annotations

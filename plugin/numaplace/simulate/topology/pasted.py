@@ -9,7 +9,10 @@ from dataclasses import dataclass
 from numaplace.util.errors import INVISIBLE
 
 _STYLE = re.compile(r"(?:[\x1b\ufffd\u241b]|\^\[|ESC|\\(?:e|033|x1[bB]|u001[bB]))?\[[0-9;]{0,20}[mK]")
-"""nvidia-smi's heading is underlined. Its escape character may be lost, replaced or spelt out."""
+"""Matches terminal styles, such as nvidia-smi's underlined heading.
+
+Pasting may lose, replace or spell out their escape character.
+"""
 _MARKUP = re.compile(r"[|`*>#]")
 """Markdown's tables, code, emphasis and quotes, and comments."""
 _DASH = re.compile(r"[\u2010-\u2015\u2212]")
@@ -17,7 +20,7 @@ _DASH = re.compile(r"[\u2010-\u2015\u2212]")
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """``where`` is its source location."""
+    """One line of the text. ``where`` is its source location."""
 
     where: str
     words: Sequence[str]
@@ -28,7 +31,7 @@ class Line:
 
 
 def lines_of(text: str, *, source: str) -> list[Line]:
-    """Return the lines that have words; a table's rules have none."""
+    """Return the lines that have words, which excludes the ruled lines of a table."""
     text = _DASH.sub("-", INVISIBLE.sub(" ", _MARKUP.sub(" ", _STYLE.sub("", text))))
     return [
         Line(f"{source}:{number}", line.split())

@@ -1,4 +1,4 @@
-"""Reads a topology file, and tells its format by its content."""
+"""Reads a topology file, and detects its format from its content."""
 
 from __future__ import annotations
 
@@ -59,9 +59,10 @@ def _parse(text: str, source: str) -> Hardware:
 
 
 def _only_xml(text: str, root: str) -> str:
-    """Remove what surrounds the XML, such as prompts or a ConfigMap's keys. Line numbers stay.
+    """Remove the text around the XML, such as prompts or a ConfigMap's keys, but keep the line numbers.
 
-    The XML declaration goes too: the text is decoded already, perhaps from another encoding than it names.
+    The XML declaration is removed too, because the text is already decoded, perhaps from another encoding
+    than the declaration names.
     """
     text = INVISIBLE.sub(" ", text)
     start = first.end() if (first := _FIRST_TAG.search(text)) else 0

@@ -28,7 +28,10 @@ _GPU = re.compile(r"GPU[0-9]{1,4}")
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,40}")
 _NVLINK = re.compile(r"NV([0-9]{1,2})|C2C")
 _SHORTENED = re.compile(r"(?=.{10,15}$)[0-9-]+(,[0-9-]+){2,}")
-"""nvidia-smi cuts a long list to about the column's width, without a sign: all even CPUs are 0,2,4,6,8,10."""
+"""Matches a CPU list that nvidia-smi may have cut.
+
+It silently cuts a long list to about the column's width, so that all even CPUs appear as 0,2,4,6,8,10.
+"""
 _LEVELS = {level.name: level for level in Level if level is not Level.CARD} | {"SOC": Level.SYS}
 """Old drivers print SOC for SYS."""
 _CPUS, _NUMA, _GPU_MEMORY = "CPU Affinity", "NUMA Affinity", "GPU NUMA ID"
@@ -38,10 +41,11 @@ _COMPLETE = "paste the whole output of nvidia-smi topo -m, without wrapped lines
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One device. ``levels`` lacks the GPUs that it has ``nvlinks`` to: that hides their PCI level.
+    """One device's row of the matrix.
 
-    ``cpus`` and ``nodes`` are a GPU's affinities; they are empty if unknown. ``is_shortened``: the GPU
-    probably has more CPUs.
+    ``levels`` lacks the GPUs to which it has ``nvlinks``, because such a cell shows the link instead of the
+    PCI level. ``cpus`` and ``nodes`` are a GPU's affinities; they are empty if unknown. ``is_shortened`` is
+    true if the CPU list was probably cut.
     """
 
     name: str
@@ -106,7 +110,7 @@ def _row(line: Line, names: Sequence[str], *, columns: Sequence[str], ends_text:
     name, *cells = line.words
     is_gpu = bool(_GPU.fullmatch(name))
     most = len(names) + (len(columns) if is_gpu else 0)
-    # Affinities may be blank. At the end of the text, only a final N/A tells that from a truncated row.
+    # Affinities may be blank. In the text's last line, only a final N/A shows that the row is not truncated.
     least = most if ends_text and line.words[-1] != _UNKNOWN else len(names)
     if not least <= len(cells) <= len(names) + len(columns):
         raise TopologyError((f"{line.where}: {name} has {len(cells)} cells, expected {most}: {_COMPLETE}",))

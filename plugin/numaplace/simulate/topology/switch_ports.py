@@ -1,8 +1,9 @@
 """Leaves out the ports that manage NVSwitches.
 
-A topology file lacks the VPD by which the daemon knows them (``adapters.host.switch_ports``). So two facts
-must agree, both as in the ``lstopo`` of AWS's p6-b200. The port has the PCI ids of that board's ConnectX-7.
-Its PCIe link also has only two lanes, where a ConnectX-7 for a network has eight or more.
+The daemon recognises them by their Vital Product Data (``adapters.host.switch_ports``), which a topology file
+lacks. So a port counts only if it has two properties, both as in the ``lstopo`` of AWS's p6-b200. It has the
+PCI ids of that board's ConnectX-7. And its PCIe link has only two lanes, whereas a ConnectX-7 for a network
+has eight or more.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ _PCI_IDS = ("15b3", "1021", "15b3", "0087")
 
 
 def manages_switches(pci_ids: Sequence[str], *, has_two_lanes: bool) -> bool:
-    """``pci_ids`` are the vendor and the device, and then those of the subsystem."""
+    """Return whether a port manages NVSwitches. ``pci_ids`` are vendor, device, and the subsystem's two."""
     return tuple(pci_ids) == _PCI_IDS and has_two_lanes
 
 

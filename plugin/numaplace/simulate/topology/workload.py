@@ -30,7 +30,7 @@ _MIB, _GIB = 1 << 20, 1 << 30
 class TypicalWorkload:
     """The devices of each resource, the amounts of each pod, the chart's ``goal``, and the assumptions.
 
-    ``story`` describes the pods in a sentence. ``vfs`` is the number of VFs that stand for each device; 0 if
+    ``story`` describes the pods in a sentence. ``vfs`` is the number of VFs that replace each device; 0 if
     pods get whole devices.
     """
 
@@ -57,7 +57,7 @@ def _gpu_workload(hardware: Hardware) -> TypicalWorkload:
     resources: dict[str, list[PciDevice]] = {name: [] for name in (*names.values(), _OTHER_GPU)}
     for gpu in hardware.of_kind(DeviceKind.GPU):
         resources[names.get(gpu.vendor or NVIDIA, _OTHER_GPU)].append(gpu)
-    # A processor's own graphics may be beside the GPUs that pods use.
+    # Take the resource with the most GPUs, because a processor's integrated graphics may be listed too.
     resource, gpus = max(resources.items(), key=lambda item: len(item[1]))
     all_nics = hardware.of_kind(DeviceKind.NIC)
     candidates = [nic for nic in all_nics if nic.rdma] or all_nics
@@ -129,10 +129,10 @@ def _nearest(gpu: PciDevice, nics: Sequence[PciDevice]) -> set[PciDevice]:
 
 
 def _share_of_each(nodes: Sequence[NumaNode], users: Sequence[int | None]) -> tuple[int, int]:
-    """Return CPUs and bytes for each user, so that they fill at most half of any NUMA node.
+    """Return CPUs and bytes for each GPU or pod, such that together they fill at most half of a NUMA node.
 
-    ``users`` has the NUMA node of each GPU or pod; one without a node may be on any. With that much to
-    spare, only devices decide the result.
+    ``users`` has the NUMA node of each GPU or pod, or ``None`` if it may be on any. With that much to spare,
+    only devices decide the result.
     """
     counts = Counter(users)
     cpus, sizes = [], []

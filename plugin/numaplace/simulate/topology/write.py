@@ -144,7 +144,7 @@ def _devices(workload: TypicalWorkload) -> Iterator[dict[str, Any]]:
 
 
 def _links(hardware: Hardware, workload: TypicalWorkload) -> Iterator[dict[str, Any]]:
-    """Yield groups in which each two GPUs have the same links: one for an NVSwitch, one for each bridge."""
+    """Yield groups of GPUs with equal links between all pairs: one for an NVSwitch, one for each bridge."""
     left = dict(hardware.links)
     for resource, devices in workload.resources.items():
         gpus = [device.id for device in devices if device.kind is DeviceKind.GPU]
