@@ -1,14 +1,15 @@
 """Reads the Nodes, pods and disruption budgets that ``kubectl numaplace fit`` appends to ``--daemons -``.
 
-A daemon may not list them, so the plugin's ``lines.drain`` does, with its user's credentials. It sends only
-the fields that decide where a pod can run: no variables, arguments or annotations.
+A daemon may not list them, so the kubectl plugin's ``lines.drain`` does, with its user's credentials. It
+sends only the fields that decide where a pod can run: no variables, arguments or annotations.
 
 A line has a keyword and the fields of ``NodeLine``, ``PodLine`` or ``BudgetLine``, separated by tabs. A field
 is empty if it is missing, has compact JSON for an object or a list, and has spaces between several values.
 ``unread`` names a listing that has failed, and ``option`` an option of kubectl that selects the cluster.
 Further keywords and fields are ignored, so a newer plugin can add some.
 
-The command shares the daemon's memory limit. Replicas have equal fields, so caches let them share the values.
+The command shares the daemon's memory limit. Replicas have equal fields, so the parsed values are cached and
+shared between them.
 """
 
 from __future__ import annotations
@@ -99,7 +100,7 @@ class BudgetLine(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """``unread`` has the plural of each kind that could not be listed."""
+    """The cluster's objects. ``unread`` has the plural name of each kind that could not be listed."""
 
     cluster: Cluster
     unread: tuple[str, ...]
@@ -107,7 +108,7 @@ class Listing:
 
 
 def read_listing(lines: Iterable[str]) -> Listing:
-    """Raise ``InputError`` for a malformed line."""
+    """Return the objects of these lines. Raises ``InputError`` for a malformed line."""
     nodes, pods, budgets, unread, options = [], [], [], [], []
     for number, line in enumerate(lines, start=1):
         keyword, *fields = line.rstrip("\r\n").split("\t")
@@ -149,7 +150,8 @@ def _budget(line: BudgetLine) -> Budget:
 
 
 def _pod(line: PodLine) -> ClusterPod:
-    # Only spread constraints depend on the labels, which differ between the pods of a Job or StatefulSet.
+    # Blank the fields that differ between replicas, so that they share a cache entry. That includes the
+    # labels of a Job's or StatefulSet's pods, unless a spread constraint needs them.
     spec = line._replace(name="", node="", deleted="", owner="", labels=line.labels if line.spread else "")
     requests, constraints, unchecked = _spec(spec, is_scheduled=bool(line.node))
     return ClusterPod(
@@ -174,7 +176,8 @@ def _pod(line: PodLine) -> ClusterPod:
 def _spec(line: PodLine, *, is_scheduled: bool) -> tuple[Requests, Constraints, tuple[str, ...]]:
     constraints, unchecked = _constraints(line), tuple(_unchecked(line))
     if affinity := tuple(_pod_term(term, line.namespace) for term in _objects(line.pod_affinity)):
-        # A replica's partners may be evicted with it, and the listing lacks the labels of namespaces.
+        # Two cases cannot be checked: the pods that a running replica needs may be evicted with it, and a
+        # namespaceSelector needs the labels of namespaces, which the listing lacks.
         if is_scheduled or any(term.namespaces is None for term in affinity):
             unchecked += ("required pod affinity",)
         else:
@@ -250,7 +253,10 @@ def _spread(constraint: _Json, line: PodLine) -> Spread:
 
 
 def _pod_term(term: _Json, namespace: str) -> PodTerm:
-    """Take a ``namespaceSelector`` to match all namespaces. In an anti-affinity, that can only hide room."""
+    """Return the term, in which a ``namespaceSelector`` counts as matching all namespaces.
+
+    For an anti-affinity that is safe: it can only exclude too many nodes.
+    """
     namespaces = None if "namespaceSelector" in term else tuple(term.get("namespaces") or [namespace])
     return PodTerm(term["topologyKey"], _selector(term.get("labelSelector")), namespaces)
 

@@ -1,6 +1,7 @@
 """``numaplace completion SHELL``: a script that completes commands, options and files.
 
-The words are taken from the commands' own parsers when the script is printed: completing starts no Python.
+The words are taken from the commands' own parsers when the script is printed, so the shell need not start
+Python to complete a word.
 """
 
 from __future__ import annotations

@@ -24,7 +24,8 @@ API_VERSION = "numaplace/v1"
 _HARMFUL = re.compile(
     r"(?P<style>\x1b\[(?:0|1|3[1236])m)|[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 )
-"""Characters that change a terminal or the order of text. ``style``: the commands' own colours."""
+"""Characters that control a terminal or reorder text. The group ``style`` matches the commands' own colours.
+"""
 
 
 def harmless(text: str, *, colour: bool = False) -> str:
@@ -49,12 +50,12 @@ class Console:
 
     @property
     def colour(self) -> bool:
-        """Whether to colour: on a terminal, unless ``NO_COLOR`` is set to something (no-color.org)."""
+        """Whether to use colours: on a terminal, unless ``NO_COLOR`` is not empty (no-color.org)."""
         return self.out.isatty() and not self.env.get("NO_COLOR") and self.env.get("TERM") != "dumb"
 
     @property
     def width(self) -> int | None:
-        """The terminal's width, in characters; ``None`` if the output is none."""
+        """The terminal's width in characters; ``None`` if the output is not a terminal."""
         if not self.out.isatty():
             return None
         given = self.env.get("COLUMNS", "")
@@ -71,7 +72,7 @@ class Console:
         return given or (Path(named) if named else None)
 
     def say(self, text: str) -> None:
-        """Print; ``OutputError`` if that is not possible, such as on a full disk."""
+        """Print the text. Raises ``OutputError`` if that fails, for example on a full disk."""
         with _told():
             print(harmless(text, colour=self.colour), file=self.out)
 
@@ -83,22 +84,22 @@ class Console:
         print(harmless(text), file=self.err)
 
     def clear(self) -> None:
-        """Empty the terminal, if the output is one, for a text that replaces what is there."""
+        """Clear the screen, if the output is a terminal."""
         if self.out.isatty():
             with _told():
                 self.out.write("\x1b[H\x1b[2J")
 
     def say_result(self, document: Mapping[str, Any], output: str) -> None:
-        """Write what a command found, for programs."""
+        """Print a command's result as JSON or YAML, with an ``apiVersion``."""
         self.say(result_text(document, output))
 
     def say_file(self, document: Mapping[str, Any], output: str) -> None:
-        """Write a document that is a file of the user's, as JSON or YAML."""
+        """Print a document that the user can save as a file, as JSON or YAML without an ``apiVersion``."""
         self.say(file_text(document, output))
 
 
 def result_text(document: Mapping[str, Any], output: str) -> str:
-    """Return what a command found, as JSON or YAML; ``apiVersion`` changes when keys change or go."""
+    """Return a command's result as JSON or YAML. ``apiVersion`` changes if keys are changed or removed."""
     return file_text({"apiVersion": API_VERSION, **document}, output)
 
 
@@ -122,7 +123,7 @@ def _told() -> Iterator[None]:
 
 
 def _nowhere() -> TextIO:
-    """Return what stands for a stream that the caller has closed (``>&-``)."""
+    """Return a substitute for a stream that the caller has closed (``>&-``)."""
     return open(os.devnull, "w", encoding="utf-8")
 
 
@@ -147,7 +148,7 @@ def add_config_option(parser: ArgumentParser | _ArgumentGroup) -> None:
 
 
 def add_output_option(parser: ArgumentParser, *, people: str = "table") -> None:
-    """Add ``-o``: what people read, or JSON or YAML for programs."""
+    """Add ``-o``. Its values are the readable format ``people``, which is the default, JSON and YAML."""
     parser.add_argument(
         "-o",
         "--output",

@@ -23,7 +23,7 @@ DONE, NOT_SO, BAD_INPUT, NO_PEERS, INTERRUPTED, PIPE_CLOSED = 0, 1, 2, 3, 130, 1
 
 
 class CommandModule(Protocol):
-    """What the module of a command has."""
+    """The interface of a command's module."""
 
     def main(self, argv: Sequence[str], console: Console) -> int: ...
 
@@ -93,7 +93,8 @@ def main(
     """Run the command line; return the exit code: 0 success, 1 the check failed, 2 bad input or usage."""
     if os.getpid() == 1:
         # The kernel drops a SIGTERM for PID 1 that has no handler. A daemon whose pod is deleted during its
-        # start would then attach, and be killed after the grace period without handing its resources back.
+        # start would then go on to attach to the vendors' plugins, and be killed after the grace period
+        # without returning their resources to them.
         signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
     console = console or Console()
     # gRPC's C core writes lines of its own to standard error, even when a kubelet just restarts.

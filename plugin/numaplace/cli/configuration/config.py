@@ -1,4 +1,4 @@
-"""``numaplace config``: is a file valid, and what would run; and conversion of another program's file."""
+"""``numaplace config``: checks a file and shows its effective settings, or converts another plugin's file."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def parser() -> ArgumentParser:
 
 
 def main(argv: Sequence[str], console: Console) -> int:
-    """Check or convert the file; return the exit code. Raises ``ConfigError`` when it is refused."""
+    """Check or convert the file, and return the exit code. Raises ``ConfigError`` for an invalid file."""
     arguments = parser().parse_args(argv)
     return convert.run(arguments, console) if arguments.action == "convert" else check(arguments, console)
 
@@ -90,7 +90,8 @@ def hints(config: Config) -> Iterator[str]:
     if file is not None:
         socket = config.kubelet.device_plugin_directory / KUBELET_SOCKET
         settings = look_at_kubelet(file=file, folder=None, procfs=config.host.procfs, socket=socket).settings
-    # Declared requests show that an aligning policy is meant; restricted needs the most.
+    # Without the kubelet's settings, declared requests show that an aligning policy is intended. Assume
+    # restricted, which needs the most settings.
     policy = settings.policy if settings else PolicyName.RESTRICTED if config.steering.requests else None
     own_strategy = settings is not None and NUMA_ALLOCATION_STRATEGY in settings.options
     acts = config.serves or config.gate.service_account

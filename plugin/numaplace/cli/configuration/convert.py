@@ -1,4 +1,4 @@
-"""``numaplace config convert FILE``: an SR-IOV device plugin's configuration as one of numaplace."""
+"""``numaplace config convert FILE``: converts the SR-IOV device plugin's configuration to numaplace's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What ``fit`` and ``report`` may promise: a room, and the reasons why a new pod may miss it."""
+"""The advice of ``fit`` and ``report``: the NUMA nodes that could hold a container, and the caveats.
+
+Those NUMA nodes are the *room*. A *doubt* is a reason why a new pod may be placed elsewhere all the same.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from numaplace.core.topology_manager.options import PolicyName
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """``doubts`` are clauses; without any, the container is aligned once ``room.leaving`` have left.
+    """``doubts`` are clauses. Without any, the container is aligned once the pods ``room.leaving`` are gone.
 
     ``unplaced`` are the resources that neither numaplace nor the kubelet aligns.
     """
@@ -33,10 +36,10 @@ class Advice:
 
 
 def advise(state: State, view: NodeView, *, request: Amounts, but: Collection[PodKey] = ()) -> Advice:
-    """Judge one container on a node, where the pods ``but`` count as deleted."""
+    """Return the advice for one container on a node. The pods in ``but`` count as deleted."""
     room = find_room(view, request, but=but)
     devices = sorted(name for name in request if not is_compute(name) and name not in state.claimed)
-    # Under NRI the policy is numaplace's own, which has no say in other plugins' devices.
+    # Under NRI, the policy is numaplace's own, which does not affect other plugins' devices.
     kubelet_aligns = state.policy not in (None, PolicyName.NONE) and not state.nri
     doubts = list(claim_doubts(state, request))
     if state.claimed and room.mask:
@@ -67,8 +70,9 @@ def _vendor_may_split(
 ) -> bool:
     """Return whether the plugin can choose devices that the container's other resources cannot follow.
 
-    Shares go to the least busy cards, wherever those are. One whole device follows numaplace's preference.
-    Several stay together, but the plugin prefers a NUMA node by links that numaplace does not know.
+    The plugin takes shares from the least busy cards, wherever those are. For one whole device, it follows
+    numaplace's preference. It keeps several whole devices together, but chooses their NUMA node by links that
+    numaplace does not know.
     """
     if not view.located[resource].sharing.whole:
         return True
@@ -109,9 +113,10 @@ def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
 
 
 def _policy_doubts(state: State, counted: Amounts, *, may_stray: Collection[ResourceName]) -> Iterator[str]:
-    """Yield the doubts without an aligning policy.
+    """Yield the doubts on a node without an aligning policy.
 
-    ``counted`` resources have NUMA nodes. Those that ``may_stray`` also have free devices outside the room.
+    ``counted`` has the requested resources that have NUMA nodes. ``may_stray`` are those that also have free
+    devices outside the room.
     """
     # The oldest daemons report only the resources of their configuration.
     served = state.served if state.served or state.plugins else state.strategies

@@ -1,4 +1,4 @@
-"""The nodes that ``nodes``, ``fit`` and ``report`` are about: this one, or those of a list of daemons."""
+"""Reads the state of the nodes for ``nodes``, ``fit`` and ``report``: this one, or those of ``--daemons``."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ FORBIDDEN = "403"
 MAX_CONCURRENT_REQUESTS = 256
 
 _Source = bytes | str | PeerError
-"""A compressed /state, the text of a URL or a problem, or a failed request."""
+"""A node's compressed ``/state``, a line with a URL or an error message, or the error of a failed request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +45,10 @@ class FleetNode:
 
 @dataclass(frozen=True, slots=True)
 class Fleet:
-    """The nodes by name. Each iteration decodes them one at a time, so keep results rather than nodes.
+    """The nodes by name.
 
-    The commands run in a daemon's container, and share its memory limit.
+    The commands run in a daemon's container, and share its memory limit. So each iteration decodes the nodes
+    one at a time, and callers should keep their results instead of the nodes.
     """
 
     _sources: Mapping[str, _Source]
@@ -82,7 +83,7 @@ def read_fleet(arguments: Namespace, console: Console) -> Fleet:
             raise no_local_daemon(client, body)
         return Fleet({name: body})
     lines = _read_list(arguments.daemons)
-    # Only the host and the port of a URL count.
+    # Use only the URL's host and port.
     clients = {
         name: DaemonClient("/".join(text.split("/")[:3]))
         for name, text in lines.items()
@@ -125,7 +126,7 @@ async def _fetch_states(clients: Mapping[str, DaemonClient]) -> Mapping[str, byt
             try:
                 return _compressed(await client.get(State.PATH))
             except PeerError as error:
-                # A copy: the traceback would keep the connection and its buffers.
+                # Return a copy, because the traceback would keep the connection and its buffers alive.
                 return PeerError(str(error), code=error.code)
 
     return dict(zip(clients, await asyncio.gather(*map(fetch, clients.values())), strict=True))

@@ -36,7 +36,7 @@ class FleetFigures:
         self.room += room
 
     def is_known(self, figure: Figure) -> bool:
-        """Return false if nothing was judged, although there may be something to judge."""
+        """Return false if the figure counts nothing only because data is missing."""
         return bool(figure.total) or (bool(self.read) and not figure.unknown)
 
     def text(self) -> str:

@@ -1,4 +1,4 @@
-"""``numaplace nodes``: what is free on the nodes of a cluster, how it is placed, and what is off."""
+"""``numaplace nodes``: each node's free resources, their strategies, and the inactive features."""
 
 from __future__ import annotations
 

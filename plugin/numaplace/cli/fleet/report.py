@@ -40,7 +40,7 @@ WAIT_REMEDY = (
     f"label its namespace {WAIT_LABEL}=10m, and then delete the pod. Remove the label once the new pod runs, "
     "or the namespace's other pods wait too"
 )
-"""Not ``kubectl rollout restart``, which can keep the old pod until the new one is ready."""
+"""The advice avoids ``kubectl rollout restart``, which can keep the old pod until the new one is ready."""
 REPLICA_DOUBT = (
     f"a replica's replacement can be scheduled before the old pod's devices are free; {WAIT_REMEDY}"
 )
@@ -52,7 +52,7 @@ START_LATER = (
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A container, and the ``advice`` for recreating its pod. ``held`` is of the pods to evict.
+    """A split container, and the ``advice`` for recreating its pod. ``held`` has the pods to evict.
 
     ``needs_own_room`` is true if the new pod is aligned only once the old one has released its resources.
     """
@@ -175,7 +175,8 @@ def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequen
         and found.container.cpus
         and len(ids_by_resource(found.container.devices)) > 1
     ):
-        # A sibling may take the last GPU beside a NIC. The next GPU follows another NIC, but no CPU does.
+        # Another container of the pod may take the last GPU beside a NIC. This container's GPU then follows
+        # another NIC, but its CPUs do not.
         return False
     whole_pod, gone = sum(each, Counter[ResourceName]()), {found.pod.key, *leaving}
     room = find_room(view, whole_pod, but=gone)

@@ -1,4 +1,4 @@
-"""What ``assess`` and ``report`` cannot measure on a node, and what to do about it."""
+"""The facts that ``assess`` and ``report`` cannot measure on a node, each with a remedy."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from numaplace.core.state.view import NodeView
 
 
 class Unknowns:
-    """Collects the gaps in the measures of several nodes. It is true if there are any."""
+    """Collects what cannot be measured on several nodes. The object is truthy if there is anything."""
 
     def __init__(self) -> None:
         self._nodes: dict[tuple[str, str], list[str]] = {}

@@ -1,4 +1,4 @@
-"""``numaplace doctor``: what is wrong with this node, how it was seen, and what to do."""
+"""``numaplace doctor``: reports this node's problems, each with its evidence and a remedy."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def add_kubelet_option(made: ArgumentParser | _ArgumentGroup) -> None:
 
 
 def main(argv: Sequence[str], console: Console) -> int:
-    """Print the findings; return the exit code. ``InputError`` when the configuration is refused."""
+    """Print the findings, and return the exit code. Raises ``InputError`` for an invalid configuration."""
     from numaplace.doctor.collect import collect
 
     arguments = parser().parse_args(argv)
@@ -96,7 +96,7 @@ def _read_objects() -> ClusterObjects:
 
 
 def reach_of(loaded: Loaded, *, file: Path | None, folder: Path | None) -> ProbeOptions:
-    """Return what to examine under a configuration; ``InputError`` if selectors are wrong."""
+    """Return the options for examining the node. Raises ``InputError`` for invalid selectors."""
     from numaplace.daemon.resources.sources import source_of
     from numaplace.doctor.collect import ProbeOptions
 

@@ -1,4 +1,4 @@
-"""What ``numaplace doctor`` shows: findings as a JSON document and as text. Pure."""
+"""Renders the findings of ``numaplace doctor`` as a JSON document and as text, without any I/O."""
 
 from __future__ import annotations
 
@@ -37,7 +37,8 @@ def as_document(findings: Sequence[Finding]) -> dict[str, Any]:
 def as_text(findings: Sequence[Finding], *, colour: bool = False, verbose: bool = False) -> str:
     """Return the findings by check, then their counts.
 
-    Unless ``verbose``, an ``ok`` without advice is left out, and the checks that have no other are listed.
+    Unless ``verbose``, an ``ok`` finding without advice is left out. Checks that have only such findings are
+    named in one line.
     """
     shown = [one for one in findings if verbose or one.level is not Level.OK or one.advice]
     parts = [

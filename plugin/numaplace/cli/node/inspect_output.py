@@ -215,7 +215,7 @@ def nri_section(nri: NriStatus, *, colour: bool = False) -> str:
 
 
 def reserved_text(cpus: Iterable[int]) -> str:
-    """Return what it means that containers hold reserved CPUs (kubernetes/kubernetes#140495)."""
+    """Return a warning that containers hold reserved CPUs (kubernetes/kubernetes#140495)."""
     return (
         f"The kubelet assigned CPUs that are reserved for the system: {ranges(cpus)}. It will reject its "
         "own state at its next start: reserve whole cores."
@@ -247,7 +247,10 @@ def _resource_table(snapshot: Snapshot, *, colour: bool) -> str:
 
 
 def _places(snapshot: Snapshot, resource: ResourceName) -> Iterator[tuple[str, Usage]]:
-    """Yield the NUMA nodes that have any of it, then what is on none; at least one of them."""
+    """Yield the resource's usage on each NUMA node that has any, and then that without a NUMA node.
+
+    If there is neither, yield one empty row.
+    """
     per_node = [(str(node), usage) for node, usage in snapshot.per_node(resource).items()]
     found = [one for one in (*per_node, (NOWHERE, snapshot.off_nodes(resource))) if one[1] != NO_USAGE]
     yield from found or [(NOTHING, NO_USAGE)]

@@ -141,8 +141,8 @@ async def read_node(
 ) -> tuple[NodeView, DaemonClient | None, Steering | None]:
     """Build the view from the kubelet, which has the device ids. ``arguments`` are the node options.
 
-    A daemon that responds adds withheld device topology and the CPUs and memory assigned through NRI. Its
-    client and its ``/steering`` response are returned as well.
+    If a daemon responds, it adds the device topology that steering hides from the kubelet, and the CPUs and
+    memory assigned through NRI. Its client and its ``/steering`` response are returned as well.
     """
     address = _socket_address(arguments.socket or str(config.kubelet.pod_resources_socket))
     sysfs = arguments.sysfs or config.host.sysfs
@@ -166,7 +166,10 @@ async def read_node(
 
 
 def daemon_client(option: str | None, config: Config, *, elsewhere: bool) -> DaemonClient | None:
-    """Return the client for ``--daemon``. By default it is the local daemon, unless ``elsewhere``."""
+    """Return the client for ``--daemon``.
+
+    The default is the local daemon, or none if the command reads another node (``elsewhere``).
+    """
     if option is not None:
         return None if option == "none" else DaemonClient(option)
     listen = config.http.listen

@@ -1,4 +1,4 @@
-"""The levels between devices as a table and as a JSON document. Pure."""
+"""Renders the PCIe levels between devices as a table and as a JSON document, without any I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Steering in ``numaplace inspect``: restores withheld device topology, and renders the STEERING section."""
+"""Steering in ``numaplace inspect``: restores withheld device topology, and renders the STEERING section.
+
+Steering *withholds* topology: it publishes some free devices without their NUMA nodes.
+"""
 
 from __future__ import annotations
 

@@ -57,7 +57,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         raise InputError(f"--daemon {arguments.daemon}: no numaplace daemon responds at /topology")
     sysfs = arguments.sysfs or config.host.sysfs
     devices = response.devices if response else ()
-    # A daemon that is named may be on another machine.
+    # A daemon that the user has named may be on another machine, so this machine's devices are no substitute.
     if not devices and arguments.daemon in (None, "none"):
         devices = tuple(machine_devices(sysfs, config.host))
     matrix: Matrix = matrix_of(devices, read_topology(sysfs))
@@ -69,7 +69,7 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 def machine_devices(sysfs: Path, host: HostConfig) -> Iterator[PciDevices]:
-    """Yield the machine's GPUs and network cards; VFs are where their PFs are."""
+    """Yield the machine's GPUs and network cards. VFs are left out, because they are where their PFs are."""
     bus, places = PciBus(sysfs), PciPlaces(HostRoots(sysfs=sysfs, topology_file=host.topology_file))
     if not bus.readable:
         raise InputError(f"{bus.directory}: not a readable directory: is the host's /sys mounted elsewhere?")

@@ -12,7 +12,7 @@ from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.prediction.rejection import Need
 
 MOST_ADVISED_NODES = 20
-"""A command searches for changes on so many nodes: it runs in a daemon's container."""
+"""A command searches for changes on at most so many nodes, because it shares a daemon's container."""
 
 
 def cause_lines(cause: Cause) -> list[str]:

@@ -16,7 +16,7 @@ LEGEND = (
 )
 GPU_HEADINGS = ("GPUS WITHOUT\nA NEAR NIC", "GPUS THAT\nSHARE A PORT", "FAR\nNICS")
 _LABEL_COLUMNS, _CELL_COLUMNS = 27, 8
-"""With six settings, a turned table then has at most 100 columns."""
+"""Column widths, chosen so that a ``turned`` table of six settings is at most 100 characters wide."""
 
 
 def gpus_text(counts: Sequence[Measures | GpuNics]) -> str:

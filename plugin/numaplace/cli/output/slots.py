@@ -1,4 +1,4 @@
-"""Draws NUMA nodes in ASCII: a character for each device or exclusive CPU, with the letter of its pod."""
+"""Draws NUMA nodes in ASCII. Each device or exclusive CPU is one *slot*, shown as the letter of its pod."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def draw(
 ) -> str:
     """Return the same NUMA nodes side by side, by title. ``split`` are each column's split pods.
 
-    The pods ``in_order`` get the letters from A on, instead of their initials.
+    The pods ``in_order`` get the letters A, B, C and so on, instead of their initials.
     """
     places = list(next(iter(columns.values())))
     drawn = [one for slots in columns.values() for one in slots.values() if len(one) <= MAX_SLOTS]
@@ -80,7 +80,7 @@ def draw(
 
 
 def _marks(holders: Iterable[str], in_order: Sequence[str]) -> dict[str, str]:
-    """Give each other pod its initial, else the next unused letter, else ``OTHER``."""
+    """Give each pod a letter. Those not ``in_order`` get their initial, an unused one or ``OTHER``."""
     marks = dict(zip(in_order, _LETTERS, strict=False))
     unused = list(_LETTERS[len(marks) :])
     for holder in holders:

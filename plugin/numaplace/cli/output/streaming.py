@@ -9,7 +9,10 @@ from numaplace.cli.console import API_VERSION, Console, file_text
 
 
 def say_streamed(console: Console, document: Mapping[str, Any], output: str) -> None:
-    """Do as ``Console.say_result``. The last value of a mapping may be an iterator of further mappings."""
+    """Print a result as ``Console.say_result`` does, but in pieces.
+
+    The last value of a mapping may be an iterator of further mappings.
+    """
     for piece in _pieces({"apiVersion": API_VERSION, **document}, output):
         console.say(piece)
 

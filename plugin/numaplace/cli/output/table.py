@@ -1,4 +1,4 @@
-"""Tables: aligned columns, headings in bold where colour is wanted."""
+"""Renders tables with aligned columns, and with bold headings if colour is on."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _width: ContextVar[int | None] = ContextVar("width", default=None)
 
 @contextmanager
 def tables_fit(width: int | None) -> Iterator[None]:
-    """Have all tables of a run as wide as the terminal; ``None``: lines are as long as they are."""
+    """Limit all tables within this context to the terminal's ``width``; ``None`` means no limit."""
     before = _width.set(width)
     try:
         yield
@@ -77,7 +77,10 @@ def render_table(
 
 
 def table_or_list(headings: Sequence[str], rows: Sequence[Sequence[str]], *, colour: bool = False) -> str:
-    """Return a table, or a list if it is too wide, so that no name is broken. First cells head the list."""
+    """Return a table, or a list if the table would be too wide, so that no name is broken.
+
+    In the list, each row's first cell is a heading.
+    """
     width = _width.get() or WIDTH
 
     def fold(cell: str, room: int) -> str:
@@ -144,7 +147,7 @@ def _fitted(headings: Sequence[str], cells: Sequence[Sequence[str]], width: int)
 def _laid_out(
     headings: Sequence[str], cells: Sequence[Sequence[str]], *, right: Sequence[str], colour: bool
 ) -> str:
-    # Imported with the first table: the daemon makes none.
+    # Imported here, because the daemon prints no tables.
     from tabulate import tabulate
 
     text = tabulate(

@@ -28,7 +28,7 @@ from numaplace.core.scheduling.request import Request, request_of
 from numaplace.simulate.scenario.manifests import ManifestError, Workload, parse_manifests
 
 _FINISHING_KINDS = ("Job", "JobSet", "TrainingRuntime")
-"""The controllers of kinds with such an ending set a ``restartPolicy`` with which their pods can finish."""
+"""Controllers whose kind has such an ending set a ``restartPolicy`` that lets their pods finish."""
 _RAY_KINDS = ("RayCluster", "RayCronJob", "RayJob", "RayService")
 _CONTROLLERS_LABELS = {"Notebook": {INDEX_LABEL: "0"}, "RayService": {RAY_SERVE_LABEL: "true"}}
 """By kind, the labels that all its pods get although their template lacks them."""
@@ -106,7 +106,10 @@ def _choice(workload: Workload) -> Choice:
 
 
 def _has_replicas(workload: Workload) -> bool:
-    """Judge the pods as their controller will create them. A StatefulSet's pod 0 shares a pasted affinity."""
+    """Return whether the workload's pods count as replicas, once their controller has created them.
+
+    All pods of a StatefulSet, including pod 0, share an affinity that is pasted into their template.
+    """
     kind, template = workload.kind, workload.template_section
     if kind == "Pod":
         owners = [text_at(owner, "kind") for owner in items_at(template, "metadata", "ownerReferences")]

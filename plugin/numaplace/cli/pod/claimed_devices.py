@@ -57,7 +57,7 @@ class _Template(msgspec.Struct):
 
 @dataclass(slots=True)
 class Claimed:
-    """``counts`` are by the resource of each DeviceClass. ``uncounted`` names the rest, with the reasons."""
+    """``counts`` are by the resource of each DeviceClass. ``uncounted`` explains all other requests."""
 
     counts: Counter[ResourceName] = field(default_factory=Counter)
     uncounted: list[str] = field(default_factory=list)

@@ -29,7 +29,7 @@ from numaplace.util.errors import InputError
 NEW, PENDING, RUNNING, REJECTED, ENDED = "new", "pending", "running", "rejected", "ended"
 MOST_NAMES = 5
 MAX_PREDICTIONS = 20_000
-"""Workloads times nodes."""
+"""The limit on the number of workloads times the number of nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,9 +60,10 @@ class LivePrediction:
 
 @dataclass(slots=True)
 class LivePod:
-    """A workload's pod, and the verdicts so far. ``record`` is the daemon's of a rejected pod, if it has one.
+    """A workload's pod, and the verdicts so far.
 
-    ``containers`` are a running pod's holdings, each with the mask of its NUMA nodes.
+    ``record`` is the daemon's record of the pod's rejection, if it has one. ``containers`` are a running
+    pod's allocations, each with the mask of its NUMA nodes. ``rejecting`` counts the nodes that reject it.
     """
 
     workload: Workload
@@ -145,14 +146,17 @@ def _known(node: FleetNode) -> KnownNode | str:
 
 
 def _cause(known: KnownNode, found: LivePod) -> Cause:
-    """Only static managers show what is allocatable; otherwise the machine is the limit, as in ``fit``."""
+    """Explain the pod on one node.
+
+    Only static managers report what is allocatable. Otherwise the machine's size is the limit, as in ``fit``.
+    """
     bounds = upper_bounds(known.view, found.pod.effective_requests)
     bounded = replace(known, allocatable={**bounds, **known.allocatable})
     return explain_pod(bounded, found.pod, proceed=lambda: found.rejecting < MOST_ADVISED_NODES)
 
 
 def _if_running(found: LivePod, cause: Cause, view: NodeView | None) -> Cause:
-    """Record an admitted pod's holdings, and keep of the cause only why it has no exclusive CPUs."""
+    """If the pod is admitted, record its allocations and return only why it has no exclusive CPUs."""
     pod = found.pod
     use = next((one for one in view.pods if one.key == pod.key), None) if view else None
     if found.workload.status("phase") != "Running" and use is None:

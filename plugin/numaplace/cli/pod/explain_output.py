@@ -1,4 +1,4 @@
-"""What ``numaplace explain`` shows: a pod's decisions as a JSON document and as tables. Pure."""
+"""Renders a simulated pod's decisions for ``numaplace explain`` as JSON and as tables, without any I/O."""
 
 from __future__ import annotations
 
@@ -159,7 +159,7 @@ def _shared(explanation: Explanation) -> Iterator[str]:
 
 
 def _leftover_text(one: Leftover) -> str:
-    """Return a sentence on what the kubelet does not give back (kubernetes/kubernetes#112228)."""
+    """Describe the CPUs that a finished init container keeps (kubernetes/kubernetes#112228)."""
     what = f"CPU{'' if len(one.cpus) == 1 else 's'} {ranges(one.cpus)}"
     return (
         f"{what}: held by {one.pod}'s init container {one.container}, which has exited, until {one.pod} "
@@ -249,7 +249,11 @@ def _mask_table(explanation: Explanation, decision: DecisionView, *, colour: boo
 
 
 def _shown(decision: DecisionView) -> list[MaskView]:
-    """Return the rows for people: all if they are few, else the chosen and what is as narrow, or single."""
+    """Return the NUMA node sets for the table.
+
+    If there are too many, only single NUMA nodes and the candidates that are no wider than the chosen set
+    remain.
+    """
     if len(decision.masks) <= MOST_ROWS:
         return list(decision.masks)
     chosen = next((one for one in decision.masks if one.chosen), None)

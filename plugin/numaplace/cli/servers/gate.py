@@ -154,7 +154,7 @@ async def _run(
     # asyncio allocates 256 KiB for each TLS connection, and for each read from it.
     keep_freed()
 
-    # There are few replicas, and a burst is faster on open connections.
+    # The gate has few replicas, so it can keep idle connections open, which makes a burst faster.
     client = ApiClient(
         credentials, user_agent=f"numaplace-gate/{__version__}", limits=Limits(idle_seconds=60)
     )

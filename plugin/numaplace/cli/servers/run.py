@@ -18,7 +18,7 @@ from numaplace.daemon.watchdog.program import recover
 from numaplace.util.heap import give_back, importing, keep_freed
 
 STARTED_SECONDS = 2.0
-"""After that, what only the start needed is free."""
+"""After this time, the memory that only the start needed is returned to the system."""
 
 
 def parser() -> ArgumentParser:
@@ -65,12 +65,15 @@ def _sources(arguments: Namespace, env: Mapping[str, str]) -> tuple[Path | None,
 
 
 def _recover_first(arguments: Namespace, env: Mapping[str, str]) -> None:
-    """Correct the kubelet's devices after a kill of the whole container, even if this start then fails."""
+    """Repair the kubelet's device lists if an earlier daemon was killed while attached to vendor plugins.
+
+    This runs first, so that it also happens if this start fails.
+    """
     file, flags = _sources(arguments, env)
     for directory in likely_plugin_directories(file, env=env, flags=flags):
         records = pending_records(directory)
         if any(not one.uses_link or one.plugin_now(directory) is not Plugin.SAME for one in records):
-            # If the pod is being deleted, no later start would do it.
+            # Block SIGTERM: if the pod is being deleted, no later start would finish the repair.
             mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
             recover(bytes(directory))
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)

@@ -1,4 +1,4 @@
-"""What ``numaplace simulate --compare`` shows: the same pods under several settings, side by side."""
+"""Renders ``numaplace simulate --compare``: the same pods under several settings, side by side."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) 
 
 
 def _request(container: Container) -> str:
-    """Return what a container requests, devices first and without their vendors."""
+    """Return a container's requests as text, with devices first and without their domains."""
     amounts = sorted(container.requests.items(), key=lambda item: ("/" not in item[0], item[0]))
     texts = (
         f"{number / 1000:g} cpu"

@@ -1,4 +1,4 @@
-"""The answer of ``simulate --from-topology --compare``: what a goal changes on this machine."""
+"""The summary of ``simulate --from-topology --compare``: the effect of a goal on this machine."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ BETWEEN_NODES = (
 
 @dataclass(frozen=True, slots=True)
 class _Change:
-    """A measure of which less is better, rounded as in the table."""
+    """A measure before and after, rounded as in the table. Lower values are better."""
 
     name: str
     before: float
@@ -42,7 +42,7 @@ class _Change:
 
 
 def settings_of(goal: str) -> tuple[Setting, Setting, Setting]:
-    """Return the settings that the answer needs: without numaplace, with the goal, and with NRI too."""
+    """Return the settings that the summary needs: without numaplace, with the goal, and with NRI too."""
     strategy = GOALS[goal]
     return (
         Setting(Enforcement.OFF),
@@ -56,8 +56,8 @@ def gain_sentences(
 ) -> Iterator[str]:
     """Yield what is better and what is worse than without numaplace, and what NRI adds.
 
-    If the pods request NICs beside GPUs, ``without_nics`` has the results without these requests. They hold
-    with any network, but come second, because a near NIC gains the most.
+    If the pods request NICs beside GPUs, ``without_nics`` has the results without these requests. Those
+    results apply with any network. They are shown second, because a near NIC brings the largest gain.
     """
     alone, placed, pinned = _results(found, goal)
     subject = f"with goal: {goal}"
@@ -79,7 +79,7 @@ def gain_sentences(
 
 
 def split_note(machine: Machine, found: Sequence[Compared]) -> str:
-    """Return a caveat if containers are split, but each two GPUs have a link that bypasses the sockets."""
+    """Return a caveat if containers are split, but all GPU pairs have links that bypass the sockets."""
     linked = [
         len(machine.links.get(resource, ())) == comb(len(machine.devices[resource]), 2)
         for resource in packable_gpus(machine.located)

@@ -36,7 +36,7 @@ from numaplace.util.errors import InputError, PeerError
 
 
 def write_scenario(arguments: Namespace, console: Console) -> int:
-    """Print the scenario; ``InputError`` or ``PeerError`` if the kubelet cannot be asked."""
+    """Print the scenario. Raises ``InputError`` or ``PeerError`` if the kubelet cannot be read."""
     file = console.config_file(arguments.config)
     config = load_config(file, env=console.env, flags={}).config
     node = asyncio.run(_Reader(config, console.env, arguments).read(known=file is not None))
@@ -125,7 +125,7 @@ class _Reader:
     async def _server(
         self, kubelet: KubeletFacts, specs: tuple[Pod, ...]
     ) -> tuple[KubeletFacts, tuple[Pod, ...]]:
-        """Return both, completed from the API server."""
+        """Fill in the kubelet's version and the pod specs from the API server, if they are missing."""
         name = self._env.get(NODE_NAME_ENV)
         if self._elsewhere or not name or self._config.cluster.enabled is ClusterMode.OFF:
             return kubelet, specs
@@ -133,7 +133,8 @@ class _Reader:
             client = ApiClient(find_credentials(self._env), user_agent=f"numaplace/{__version__}")
         except InputError:
             return kubelet, specs
-        # Each needs another right; what is not known is said in the file.
+        # The two requests need different permissions, so either may fail. The file has a note on what is
+        # missing.
         with closing(client):
             if not specs:
                 with suppress(PeerError):

@@ -1,4 +1,4 @@
-"""Tables of what came out of a simulated run."""
+"""Renders the results of a simulated run as tables."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ Row = tuple[tuple[str, ...], str]
 
 
 def numa(mask: int | None) -> str:
-    """Return a mask's NUMA nodes, ``any`` without one."""
+    """Return a mask's NUMA nodes as text, or ``any`` for ``None``."""
     return "any" if mask is None else ranges(nodes_of(mask))
 
 
@@ -110,7 +110,7 @@ def _why_of(step: Created, container: ContainerResult) -> Iterator[str]:
 
 
 def _decided_by(step: Created, container: ContainerResult) -> str:
-    """Return why the container is where it is; for a plugin that steers, whether it did."""
+    """Return why the container is on its NUMA nodes, and whether it was steered there."""
     steered = {one.container: one for one in step.steering}
     one = steered.get(container.name, steered.get(""))
     if one is None:

@@ -1,4 +1,4 @@
-"""``numaplace simulate``: what a kubelet would do with these pods."""
+"""``numaplace simulate``: predicts how a kubelet would place a scenario's pods."""
 
 from __future__ import annotations
 
@@ -159,7 +159,7 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 def _with_notes(scenario: Scenario, of_results: Iterable[str], console: Console) -> tuple[str, ...]:
-    """Print the notes about the results, and return them after the file's, which are printed already."""
+    """Print the notes about the results, and return them after the scenario's own notes."""
     added = tuple(of_results)
     for note in added:
         console.warn(f"note: {note}")
@@ -167,7 +167,7 @@ def _with_notes(scenario: Scenario, of_results: Iterable[str], console: Console)
 
 
 def _from_node(arguments: Namespace, console: Console) -> int:
-    # Reading a node takes more modules than running a scenario.
+    # Imported here, because running a scenario does not need these modules.
     from numaplace.cli.simulation.live import write_scenario
 
     if arguments.file is not None or arguments.compare or arguments.runs is not None:

@@ -19,7 +19,7 @@ _RECIPES = {
 
 
 def recipes_text(schedulers: Collection[str]) -> str:
-    """Return a line for each known scheduler. Its settings are not visible, so they may be in place."""
+    """Return a line for each known scheduler. Its settings cannot be read, so they may be correct already."""
     lines = [text for scheduler, text in _RECIPES.items() if scheduler in schedulers]
     if lines:
         lines.append("Unless you have done so, follow docs/scheduler.md#batch-schedulers.")

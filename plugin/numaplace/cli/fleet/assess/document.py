@@ -1,4 +1,4 @@
-"""A group's JSON, as ``docs/internals/json.md`` describes it."""
+"""The JSON of ``assess`` for a group of similar nodes, as ``docs/internals/json.md`` describes it."""
 
 from __future__ import annotations
 

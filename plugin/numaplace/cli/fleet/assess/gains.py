@@ -20,7 +20,7 @@ SPLIT_ALONE = "If NVLink or XGMI joins all GPUs of a node, a split alone matters
 
 
 def gain_lines(assessed: Assessed, advice: Setting) -> Iterator[str]:
-    """Yield at least one sentence on what the advice changes, and then what the figures do not tell."""
+    """Yield at least one sentence on the advice's effect, and then the limits of these figures."""
     group, results = assessed.group, assessed.results
     packs_gpus = group.whole_gpus and advice.strategy is Strategy.MOST_ALLOCATED
     if changes := _changes(assessed, advice):
@@ -62,7 +62,7 @@ def _alone(assessed: Assessed) -> Measures:
 
 
 def _changes(assessed: Assessed, setting: Setting) -> list[str]:
-    """Return the counts that differ, the most important first. Without any, the imbalances that fall."""
+    """Describe the counts that differ, the most important first; if none does, the imbalances that fall."""
     alone = _alone(assessed)
     placed = assessed.results.get(setting, alone)
     near = "a NIC of the nearest NUMA node" if assessed.group.flat_bus else "a near NIC"

@@ -1,4 +1,4 @@
-"""The nodes of one kind: their pods, their plugins and the settings in effect."""
+"""Groups the nodes for ``assess`` by ``NodeKind``, with their pods, plugins and active settings."""
 
 from __future__ import annotations
 
@@ -27,11 +27,14 @@ from numaplace.simulate.simulator.comparison import Setting
 
 @dataclass(slots=True)
 class Group:
-    """The nodes of one kind. ``sample`` is ordered by a hash of the names, so it is spread and repeatable.
+    """The nodes of one kind.
 
-    ``active`` counts the nodes by the setting in effect; ``unserved`` are resources that the relay lacks,
-    and could take. ``vendors`` are the plugins that have to be redirected, or are so already. ``whole_gpus``
-    is true if the nodes have GPUs that packing keeps free, which excludes shares of cards.
+    ``sample`` has the nodes to replay. It is ordered by a hash of their names, so that it is unbiased and
+    repeatable. ``active`` counts the nodes by the setting in effect. ``unserved`` are the resources that
+    numaplace could relay, but does not yet. ``vendors`` are the plugins that have to be redirected to
+    register with numaplace, or already are.
+
+    ``whole_gpus`` is true if the nodes have GPUs that packing keeps free, which excludes shares of cards.
     ``ignores_sockets`` is true if a node needs ``preferClosestNUMANodes``, and has a strategy without it.
     ``flat_bus`` is true if a node hides which NICs of a NUMA node are near a GPU. ``unsteered`` has the nodes
     on which an operator has to act, because steering is off there for some pods or for all.
@@ -53,7 +56,10 @@ class Group:
 
 
 def has_choice(state: State, view: NodeView) -> bool:
-    """Return whether placement can matter. On one NUMA node only GPUs and pairs do, also unknown ones."""
+    """Return whether placement can matter on this node.
+
+    With one NUMA node it only does for GPUs, for pairs of GPU and NIC, or if devices cannot be located.
+    """
     return (
         len(view.topology.nodes) > 1
         or bool(gpu_nics(view.snapshot, view.located))
@@ -157,7 +163,7 @@ def _add_active(group: Group, state: State) -> None:
 
 
 def _ignores_sockets(kind: NodeKind, state: State, view: NodeView) -> bool:
-    """Return whether the daemon chooses among NUMA nodes at different distances, without regard to those."""
+    """Return whether the daemon ignores the differing distances of the NUMA nodes that it chooses."""
     has_strategy = {state.strategy, *state.strategies.values()} != {Strategy.NONE}
     if kind.aligns or not has_strategy or state.prefers_closest is not False:
         return False

@@ -1,4 +1,4 @@
-"""Replays a group's sample within the time limit, and chooses the setting to advise."""
+"""Replays the sampled nodes of a group within the time limit, and chooses the setting to advise."""
 
 from __future__ import annotations
 
@@ -27,8 +27,10 @@ PROGRESS_SECONDS = 3.0
 class Redirection:
     """The chart's ``relay`` values. They apply to the whole cluster, so all groups print the same.
 
-    The chart redirects plugins on every node with a daemon. So if the cluster is ``mixed``, which means that
-    some kubelets allow attaching, that is turned off, and the user labels the old nodes instead.
+    A *redirected* plugin registers with numaplace instead of the kubelet. That is needed where the kubelet is
+    too old for numaplace to attach to the plugin. The chart redirects plugins on every node with a daemon. So
+    in a ``mixed`` cluster, where some kubelets allow attaching, the chart's redirection is turned off, and
+    the user labels the old nodes instead.
     """
 
     vendors: tuple[str, ...]
@@ -58,7 +60,7 @@ class Assessed:
 
 
 class Pace:
-    """Limits the replays' time, and reports progress in lines: ``kubectl exec`` is no terminal."""
+    """Limits the replays' time. It reports progress in lines, as ``kubectl exec`` has no terminal."""
 
     def __init__(self, console: Console, clock: Callable[[], float] = time.monotonic) -> None:
         self._console = console
@@ -69,7 +71,7 @@ class Pace:
         self._until = self._clock() + seconds
 
     def __call__(self, node: str, share: float) -> None:
-        """Raise ``TimeoutError`` if the allowed time is over before the node's replay."""
+        """Report the finished ``share`` of a node's replay. Raises ``TimeoutError`` if the time is over."""
         now = self._clock()
         if now > self._until and share < 1:
             raise TimeoutError

@@ -1,4 +1,4 @@
-"""For ``assess``: the GPU nodes that only the replicas of services keep from being empty."""
+"""For ``assess``: finds the GPU nodes that would be empty without the replicas of services."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from numaplace.core.model.text import counted, listed
 from numaplace.util.manual import with_installed_paths
 
 _FEWEST_OPEN_NODES = 2
-"""A service must survive a node's failure, so its replicas never count as fitting one node."""
+"""A service must survive a node's failure, so its replicas are never assumed to move to a single node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,8 +32,9 @@ class _Node:
 class ReplicaNodes:
     """The nodes that have free GPUs, and whose used GPUs all belong to replicas.
 
-    The label ``pack`` alone does not move a replica, so packed replicas count while a node could be freed.
-    Shares and claimed GPUs do not count, because shares are not packed, and claims get no plans.
+    The label ``pack`` alone does not move a running replica, so replicas with that label also count, as long
+    as a node could be freed. Shares of cards do not count, because they are not packed. Nor do claimed GPUs,
+    because ``fit`` makes no plans for claims.
 
     The text advises no change. A daemon knows neither selectors, taints, cordons nor spread constraints, so
     only ``fit``, which reads them, can tell where a replica would go.
@@ -100,9 +101,10 @@ class ReplicaNodes:
 
 
 def _could_free_one(nodes: Sequence[_Node]) -> bool:
-    """Return whether some node's replicas fit the *open* nodes: those with other pods, and the fuller ones.
+    """Return whether some node's replicas would fit on the *open* nodes, which stay in use anyway.
 
-    This is an estimate, which counts only GPUs.
+    These are the nodes with pods other than replicas, and the nodes that are fuller than this one. This is an
+    estimate, which counts only GPUs.
     """
     free_on_open = [node.free for node in nodes if not node.replicas]
     for node in sorted((node for node in nodes if node.replicas), key=lambda node: node.free):
@@ -113,7 +115,7 @@ def _could_free_one(nodes: Sequence[_Node]) -> bool:
 
 
 def _fit(replicas: Sequence[int], free: Sequence[int]) -> bool:
-    """Give each replica the fullest node with room. One more must fit, for the surge of a rollout."""
+    """Return whether the replicas fit, each on the fullest node with room, plus one for a rollout's surge."""
     left = sorted(free)
     for gpus in sorted(replicas, reverse=True):
         fullest = bisect_left(left, gpus)

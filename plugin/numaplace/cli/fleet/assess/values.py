@@ -1,4 +1,4 @@
-"""The chart values for a group's advice, and those for the whole release."""
+"""The chart values that ``assess`` advises for one group of similar nodes, and for the whole Helm release."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ from numaplace.simulate.simulator.comparison import Setting
 
 GOAL_OF = {strategy: goal for goal, strategy in GOALS.items()}
 MUTATING_POLICIES_FROM_MINOR = 36
-"""On older API servers, the gate also gives pods their affinity. No kubelet is newer than its API server."""
+"""On older API servers, the gate also gives pods their affinity.
+
+The kubelet's version is enough to tell, because no kubelet is newer than its API server.
+"""
 WITHOUT_GATE = {"gate": {"enabled": False}}
 
 
 def may_need_gate(state: State | None) -> bool:
-    """Return whether the gate can steer or deny a pod on this node, or that is unknown."""
+    """Return whether the binding gate can steer or deny a pod on this node; also true if that is unknown."""
     if state is None or state.pods_wait or state.strict is not False:
         return True
     return not (state.nri or state.policy is PolicyName.NONE)

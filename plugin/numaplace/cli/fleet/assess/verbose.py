@@ -1,4 +1,4 @@
-"""The paragraphs that ``--verbose`` adds."""
+"""The paragraphs that ``assess --verbose`` adds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A group's paragraph: the advice, its values, the next steps and the limits."""
+"""The paragraph of ``assess`` for a group of similar nodes: advice, chart values, next steps and limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The NUMA state of the daemons' nodes, as ``core.scheduling.drain`` needs it."""
+"""Answers the questions of ``core.scheduling.drain`` about NUMA alignment, from the daemons' states."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from numaplace.core.state.claims import NO_CLAIMS
 
 
 class FleetAlignment:
-    """The planner's ``Alignment``. It keeps results, because decoded nodes are large."""
+    """Implements the drain planner's ``Alignment``. It caches results instead of the large decoded nodes."""
 
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
@@ -22,7 +22,10 @@ class FleetAlignment:
         self._slots: dict[tuple[str, frozenset[tuple[ResourceName, int]]], int] = {}
 
     def slots(self, node: str, request: Amounts) -> int:
-        """Count by NUMA node, and let the model of the kubelet confirm the first pod."""
+        """Return how many pods with this request the node can align.
+
+        Free resources are counted by NUMA node, and the model of the kubelet confirms only the first pod.
+        """
         key = node, frozenset(request.items())
         if key not in self._slots:
             counted = self._counted_slots(node, request)
@@ -42,7 +45,7 @@ class FleetAlignment:
         return bool(room.mask) and not room.leaving
 
     def doubts(self, node: str, request: Amounts) -> tuple[str, ...]:
-        """Return the reasons why a pod may miss its room on the node."""
+        """Return the reasons why a pod may be split on the node, although it has room."""
         found = self._fleet.node(node)
         return advise(found.state, found.view, request=request).doubts if found.state and found.view else ()
 

@@ -174,7 +174,7 @@ def _drain(
     """Return how to free a node; ``None`` if a node has room, as far as the cluster's objects show."""
     if appendix is None and any(answer.aligns == NOW for answer in answers):
         return None
-    # ``report`` imports this module too, and should not wait for these.
+    # Imported here, because ``report`` also imports this module and does not need these.
     from numaplace.cli.cluster_listing import read_listing
     from numaplace.cli.fleet.fit.drain import plan_drain
 

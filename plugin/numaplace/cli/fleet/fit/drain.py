@@ -20,7 +20,7 @@ from numaplace.core.scheduling.drain.demand import Demand, distinct_pods, matchi
 from numaplace.core.scheduling.drain.plan import Obstacle, Plan, Planner, Step
 
 DRAIN_TIMEOUT = "15m"
-"""Without one, a disruption budget could keep the node cordoned for ever."""
+"""Without a timeout, a disruption budget could keep the node cordoned forever."""
 MAX_PLANNED_PODS = 5
 """Each different Pending pod needs a search of its own."""
 _SHOWN_NAMES = 3
@@ -106,9 +106,10 @@ class NoDrain:
 def plan_drain(
     fleet: Fleet, listing: Listing, *, request: Amounts, in_the_way: Mapping[str, Collection[PodKey]]
 ) -> Drain | NoDrain | None:
-    """Plan for the nodes of ``in_the_way``, which could align the request after these pods have left.
+    """Plan how to free a node. ``in_the_way`` has each node's pods that block the aligned request.
 
-    The plan is for the first matching Pending pod that needs and has one. Return ``None`` if none needs one.
+    The plan is for the first matching Pending pod that needs a plan and for which one exists. Return ``None``
+    if no pod needs one.
     """
     if not in_the_way:
         return NoDrain("no eviction is known to help")
@@ -139,7 +140,10 @@ def plan_drain(
 
 
 def _demands(cluster: Cluster, request: Amounts, *, nodes: Collection[str]) -> Iterator[Demand]:
-    """Yield a demand for each different matching pod. Those for other nodes are the last resort."""
+    """Yield a demand for each distinct Pending pod with this request.
+
+    Pods that cannot run on any of ``nodes`` are used only if there is no other.
+    """
     pods = list(distinct_pods(matching_pods(cluster, request)))
     if not pods:
         yield Demand(cluster, request)
@@ -167,7 +171,7 @@ def _step_notes(step: Step, cluster: Cluster, alignment: FleetAlignment) -> Iter
 
 
 def _unsuitable_notes(cluster: Cluster, demand: Demand, *, aligning: Sequence[str]) -> Iterator[str]:
-    """Explain why a plan follows a table in which these nodes can align the request now."""
+    """Explain why a plan is needed, although the table shows that these nodes can align the request now."""
     out_of_service = [node for node in aligning if not cluster.nodes[node].is_in_service]
     if out_of_service:
         yield f"Nodes with room are cordoned, not ready or under pressure: {listed(out_of_service)}."
