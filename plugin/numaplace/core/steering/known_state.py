@@ -48,7 +48,7 @@ def known_state(
         if pod is not None and pod.init_containers:
             older = pod.created_seconds <= started_seconds
             released = use.key in specs.initialized and not older
-            unseen = unseen_of(node, pod, _homes(node, snapshot, pod, use), readmitted=older)
+            unseen = unseen_of(node, pod, _possible_nodes(node, snapshot, pod, use), readmitted=older)
             found += (one for one in unseen if not (released and is_memory(one.resource)))
     for resource, ids in unlisted.items():
         kept = sum(one.most for one in found if one.resource == resource)
@@ -81,13 +81,13 @@ def _located(snapshot: Snapshot, resource: ResourceName, ids: Ids, *, more: int)
     yield Unseen(resource, snapshot.topology.mask, more)
 
 
-def _homes(node: KubeletModel, snapshot: Snapshot, pod: Pod, use: PodUse) -> Mapping[str, int]:
+def _possible_nodes(node: KubeletModel, snapshot: Snapshot, pod: Pod, use: PodUse) -> Mapping[str, int]:
     """Return the mask of the NUMA nodes on which each container may be, by container name.
 
     List does not show init containers, so their NUMA nodes are inferred from the containers after them.
     """
     anywhere = node.topology.mask
-    homes = {one.name: snapshot.container_mask(one) or anywhere for one in use.containers}
+    masks = {one.name: snapshot.container_mask(one) or anywhere for one in use.containers}
     if node.scope is Scope.POD and node.policy is PolicyName.SINGLE_NUMA_NODE:
         shared = union_of(map(snapshot.container_mask, use.containers)) or anywhere
         return {one.name: shared for one in pod.in_order}
@@ -95,14 +95,14 @@ def _homes(node: KubeletModel, snapshot: Snapshot, pod: Pod, use: PodUse) -> Map
     # rejects unaligned pods therefore puts both containers on the same NUMA node.
     following: dict[ResourceName, int] = {}
     for container in reversed(pod.in_order):
-        tying = [name for name in amounts_of(pod, container) if _ties(node, snapshot, name)]
+        tying = [name for name in amounts_of(pod, container) if _follows_init_container(node, snapshot, name)]
         tied = (following[name] for name in tying if width(following.get(name, 0)) == 1)
-        home = next(tied, anywhere) if container.kind is ContainerKind.INIT else anywhere
-        following |= dict.fromkeys(tying, homes.setdefault(container.name, home))
-    return homes
+        mask = next(tied, anywhere) if container.kind is ContainerKind.INIT else anywhere
+        following |= dict.fromkeys(tying, masks.setdefault(container.name, mask))
+    return masks
 
 
-def _ties(node: KubeletModel, snapshot: Snapshot, resource: ResourceName) -> bool:
+def _follows_init_container(node: KubeletModel, snapshot: Snapshot, resource: ResourceName) -> bool:
     """Return whether reusing this resource forces a container onto the NUMA node of an init container."""
     if not node.refuses or node.scope is Scope.POD:
         return False

@@ -111,9 +111,9 @@ def looked_at(
     true NUMA nodes of the devices without topology. If too few devices are on ``nodes``, all available
     devices are returned.
     """
-    musts = frozenset(must_include)
-    chosen = frozenset(id_ for id_ in available if id_ in musts or nodes & mask_of(hidden.get(id_, ())))
-    return chosen if len(chosen) >= size and len(chosen) > len(musts) else available
+    required = frozenset(must_include)
+    chosen = frozenset(id_ for id_ in available if id_ in required or nodes & mask_of(hidden.get(id_, ())))
+    return chosen if len(chosen) >= size and len(chosen) > len(required) else available
 
 
 def is_reported(resource: ResourceName, devices: Iterable[Device], allocatable: Allocatable) -> bool:

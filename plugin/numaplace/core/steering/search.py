@@ -91,12 +91,12 @@ class Search:
         # kubelet combines with all others.
         self._resources = sorted(set().union(*self._steered.values()), key=lambda one: (one == MARKER, one))
         self._wanted = {unit: forecast.wanted(unit) for unit in units}
-        self._open = dict.fromkeys(self._resources, 0)
+        self._needed_nodes = dict.fromkeys(self._resources, 0)
         self._uses: Counter[ResourceName] = Counter()
         for unit in units:
             for resource in self._steered[unit]:
                 self._uses[resource] += 1
-                self._open[resource] |= self._wanted[unit].mask or 0
+                self._needed_nodes[resource] |= self._wanted[unit].mask or 0
 
     @property
     def resources(self) -> frozenset[ResourceName]:
@@ -108,28 +108,28 @@ class Search:
         For a single request, ``rivals`` may name the NUMA nodes that the kubelet would pick before the wanted
         one.
         """
-        if all(self._follows(unit, NOTHING_WITHHELD) for unit in self._units):
+        if all(self._follows_strategy(unit, NOTHING_WITHHELD) for unit in self._units):
             return self._refusal(Reason.NOTHING_TO_GAIN)
-        if (direct := self._without(rivals)) is not None:
-            return self._too_tight(direct) or direct
-        found = self._grown()
+        if (direct := self._withhold_rivals(rivals)) is not None:
+            return self._room_refusal(direct) or direct
+        found = self._grow_set()
         if isinstance(found, Refusal):
             return found
         problem = self._problem(found, self._units)
         if problem is not None:
-            found = self._all_unwanted()
+            found = self._withhold_all_unneeded()
             if self._problem(found, self._units) is not None:
                 return problem
-        found = self._reduced(found)
-        return self._too_tight(found) or found
+        found = self._without_unneeded_pairs(found)
+        return self._room_refusal(found) or found
 
-    def _without(self, rivals: int) -> Withheld | None:
+    def _withhold_rivals(self, rivals: int) -> Withheld | None:
         """Return the set that withholds all ``rivals`` at once, if the full search would find the same set.
 
         This shortcut saves most predictions.
         """
         resource = self._resources[0] if rivals and self._resources else None
-        if resource is None or rivals & ~self._spare(resource):
+        if resource is None or rivals & ~self._withholdable_nodes(resource):
             return None
         # A device on several NUMA nodes is withheld on all of them, so that a smaller set may do.
         if any(width(group.mask) > 1 for group in self._forecast.state.devices[resource]):
@@ -137,27 +137,27 @@ class Search:
         withheld = {resource: rivals}
         return withheld if self._problem(withheld, self._units) is None else None
 
-    def _grown(self) -> dict[ResourceName, int] | Refusal:
+    def _grow_set(self) -> dict[ResourceName, int] | Refusal:
         withheld: dict[ResourceName, int] = {}
         while True:
-            stray = next((one for one in self._units if not self._follows(one, withheld)), None)
-            if stray is None:
+            misplaced = next((one for one in self._units if not self._follows_strategy(one, withheld)), None)
+            if misplaced is None:
                 return withheld
-            taken = self._forecast.outcome(stray, withheld).mask
+            taken = self._forecast.outcome(misplaced, withheld).mask
             if taken is None:
-                return self._all_unwanted()
-            pair = self._pair_against(stray, taken, withheld)
+                return self._withhold_all_unneeded()
+            pair = self._next_pair(misplaced, taken, withheld)
             if pair is None:
-                return self._conflict(stray, taken)
+                return self._conflict(misplaced, taken)
             withheld[pair[0]] = withheld.get(pair[0], 0) | pair[1]
 
-    def _pair_against(self, unit: Request, taken: int, withheld: Withheld) -> Pair | None:
+    def _next_pair(self, unit: Request, taken: int, withheld: Withheld) -> Pair | None:
         """Return a pair to withhold, so that the request no longer gets the NUMA nodes ``taken``.
 
         Pairs in ``preferring`` come first, and then the resources that most requests use.
         """
         found = [
-            (resource, taken & self._spare(resource) & ~withheld.get(resource, 0))
+            (resource, taken & self._withholdable_nodes(resource) & ~withheld.get(resource, 0))
             for resource in sorted(
                 self._steered[unit], key=lambda one: (one == MARKER, -self._uses[one], one)
             )
@@ -169,23 +169,23 @@ class Search:
                     return resource, nodes & -nodes
         return None
 
-    def _spare(self, resource: ResourceName) -> int:
+    def _withholdable_nodes(self, resource: ResourceName) -> int:
         """Return the NUMA nodes that may be withheld: they have free devices, and no request needs them."""
         free = self._forecast.preferred.free_nodes(resource)
-        return free & ~self._open[resource] & ~self._kept.get(resource, 0)
+        return free & ~self._needed_nodes[resource] & ~self._kept.get(resource, 0)
 
-    def _all_unwanted(self) -> dict[ResourceName, int]:
-        spare = {resource: self._spare(resource) for resource in self._resources}
+    def _withhold_all_unneeded(self) -> dict[ResourceName, int]:
+        spare = {resource: self._withholdable_nodes(resource) for resource in self._resources}
         return {resource: nodes for resource, nodes in spare.items() if nodes}
 
-    def _follows(self, unit: Request, withheld: Withheld) -> bool:
+    def _follows_strategy(self, unit: Request, withheld: Withheld) -> bool:
         wanted = self._wanted[unit]
         outcome = self._forecast.outcome(unit, withheld)
         return not wanted.admitted or outcome.mask == wanted.mask
 
     def _problem(self, withheld: Withheld, units: Sequence[Request]) -> Refusal | None:
         for unit in units:
-            if not self._follows(unit, withheld):
+            if not self._follows_strategy(unit, withheld):
                 return self._refusal(Reason.CONFLICT, request=unit)
             for forecast in (self._forecast, *self._others):
                 worse = forecast.worse(unit, withheld)
@@ -193,7 +193,7 @@ class Search:
                     return Refusal(Reason.UNSAFE, self.resources, request=unit, harm=worse)
         return None
 
-    def _reduced(self, withheld: dict[ResourceName, int]) -> dict[ResourceName, int]:
+    def _without_unneeded_pairs(self, withheld: dict[ResourceName, int]) -> dict[ResourceName, int]:
         """Remove the pairs that are not needed, highest NUMA node first: the kubelet prefers low ones."""
         pairs = sorted(_pairs(withheld), key=lambda pair: (self._is_preferred(pair), -pair[1], pair[0]))
         for resource, bit in pairs:
@@ -208,7 +208,7 @@ class Search:
     def _is_preferred(self, pair: Pair) -> bool:
         return bool(self._preferring.get(pair[0], 0) & pair[1])
 
-    def _too_tight(self, withheld: Withheld) -> Refusal | None:
+    def _room_refusal(self, withheld: Withheld) -> Refusal | None:
         for unit in self._units:
             mask = self._wanted[unit].mask
             touched = any(resource in withheld for resource in self._steered[unit])
@@ -236,7 +236,7 @@ class Search:
         Either an admission in progress needs them, or the strategy prefers them for another request.
         """
         steered = self._steered[unit]
-        if any(taken & self._kept.get(resource, 0) & ~self._open[resource] for resource in steered):
+        if any(taken & self._kept.get(resource, 0) & ~self._needed_nodes[resource] for resource in steered):
             return self._refusal(Reason.UNDER_ADMISSION, request=unit)
         for other in self._units:
             shared = other is not unit and set(self._steered[other]) & set(steered)

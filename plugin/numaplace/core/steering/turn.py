@@ -169,8 +169,8 @@ class _Planning:
 
     def options_for(self, resources: Sequence[ResourceName]) -> PolicyOptions:
         """Return the options of a kubelet that applies the pod's strategy itself."""
-        asked = self.settings.options_for(self.pod, resources)
-        return replace(self.node.options, strategy=asked.strategy, weights=asked.weights)
+        options = self.settings.options_for(self.pod, resources)
+        return replace(self.node.options, strategy=options.strategy, weights=options.weights)
 
     def turn(self, refusal: Refusal | None) -> Turn:
         node, state, pod = self.node, self.state, self.pod
@@ -178,7 +178,7 @@ class _Planning:
         alone = LoadedKubelet(node, state, merge=self.merge if aligns else None)
         stock = prediction_of(alone.admit_once(pod), pod, alone)
         if refusal is None and not grants_of(pod.in_order, node):
-            refusal = Refusal(Reason.NOTHING_STEERABLE, mask=self._missed(stock))
+            refusal = Refusal(Reason.NOTHING_STEERABLE, mask=self._missed_nodes(stock))
         refusal = refusal or shares_refusal(node, amounts_of(pod, None), self.settings)
         steps: tuple[Step, ...] = ()
         if refusal is None:
@@ -189,11 +189,11 @@ class _Planning:
                 steps, refusal = turn.steps, self._why_unsteered(turn.steps, stock)
             elif (worse := _harm(steered, stock)) is not None:
                 refusal = Refusal(Reason.UNSAFE, request=Request.of(amounts_of(pod, None)), harm=worse)
-            elif not self._holds(steered):
+            elif not self._holds_at_worst(steered):
                 refusal = Refusal(Reason.UNSEEN, mask=turn.mask)
             else:
                 return replace(turn, after=state_after(node, state, admission.model, pod, steered))
-        if not aligns or self._holds(stock):
+        if not aligns or self._holds_at_worst(stock):
             return Turn(stock, steps, refusal, after=state_after(node, state, alone, pod, stock))
         if stock.admitted:
             # Depending on what init containers hold, the kubelet may choose other NUMA nodes.
@@ -206,19 +206,19 @@ class _Planning:
 
     def is_harmed_by_stale(self, turn: Turn, stale: Withheld) -> bool:
         node, pod = self.node, self.pod
-        met = {name: stale[name] for name, _ in grants_of(pod.in_order, node) if name in stale}
-        if not met or turn.prediction is None or len(turn.steps) != 1:
-            return bool(met)
+        relevant = {name: stale[name] for name, _ in grants_of(pod.in_order, node) if name in stale}
+        if not relevant or turn.prediction is None or len(turn.steps) != 1:
+            return bool(relevant)
 
         def decide(hints: ProvidersHints) -> PolicyResult:
-            return self.merge(with_marker(hints, met, node.topology))
+            return self.merge(with_marker(hints, relevant, node.topology))
 
         found = prediction_of(
-            LoadedKubelet(node, self.state, withheld=met, merge=decide).admit_once(pod), pod
+            LoadedKubelet(node, self.state, withheld=relevant, merge=decide).admit_once(pod), pod
         )
-        return _harm(found, turn.prediction) is not None or not self._holds(found)
+        return _harm(found, turn.prediction) is not None or not self._holds_at_worst(found)
 
-    def _holds(self, prediction: PodPrediction) -> bool:
+    def _holds_at_worst(self, prediction: PodPrediction) -> bool:
         return holds_at_worst(self.node, self.state, self.pod, prediction, merge=self.merge)
 
     def _why_unsteered(self, steps: Iterable[Step], stock: PodPrediction) -> Refusal:
@@ -227,11 +227,11 @@ class _Planning:
             return notable
         located = [name for name, groups in self.state.devices.items() if any(one.mask for one in groups)]
         init = deciding_init_container(self.node, self.pod, devices=located)
-        if init is not None and (missed := self._missed(stock)):
+        if init is not None and (missed := self._missed_nodes(stock)):
             return Refusal(Reason.INIT_CONTAINER, mask=missed, what=init.name)
         return Refusal(Reason.NOTHING_TO_GAIN)
 
-    def _missed(self, stock: PodPrediction) -> int:
+    def _missed_nodes(self, stock: PodPrediction) -> int:
         """Return the NUMA nodes that the strategy prefers for CPUs or devices; 0 if the pod gets them."""
         managed = managed_part(Request.of(amounts_of(self.pod, None)), self.node).total
         devices = [name for name in managed if name in self.state.devices]
@@ -284,8 +284,8 @@ class _SteeredAdmission:
         if not grants:
             return stock
         aligned = [name for name, offered in hints[0].items() if offered is not None]
-        asked = self._planning.options_for(aligned)
-        wanted = self._planning.merge(hints, asked)
+        options = self._planning.options_for(aligned)
+        wanted = self._planning.merge(hints, options)
         results: dict[tuple[tuple[ResourceName, int], ...], PolicyResult] = {(): stock}
 
         def result(withheld: Withheld) -> PolicyResult:
@@ -301,22 +301,24 @@ class _SteeredAdmission:
         forecast = _UnitOutcomes(self._state, PreferredMasks(node, self._state), wanted, result)
         found = (
             Refusal(Reason.NO_STRATEGY)
-            if asked.strategy is Strategy.NONE
+            if options.strategy is Strategy.NONE
             else self._search(unit, forecast, rivals=_rivals(stock, wanted, node))
         )
         if not isinstance(found, Refusal) and MARKER in found:
             nodes = affordable_marker(node, hints, found[MARKER], wanted=wanted.hint.mask or 0)
             found = {**found, MARKER: nodes} if nodes else Refusal(Reason.TOO_MANY_HINTS)
         withheld = NOTHING_WITHHELD if isinstance(found, Refusal) else found
-        told = RequestForecast(
+        outcomes = RequestForecast(
             unit,
             stock=_predicted(stock),
             wanted=_predicted(wanted),
             steered=_predicted(result(withheld)),
             scores=_scores(wanted, stock),
         )
-        decision = SteeringDecision(withheld, (found,) if isinstance(found, Refusal) else (), (told,))
-        self.steps.append(Step("" if container is None else container.name, decision, grants, asked.strategy))
+        decision = SteeringDecision(withheld, (found,) if isinstance(found, Refusal) else (), (outcomes,))
+        self.steps.append(
+            Step("" if container is None else container.name, decision, grants, options.strategy)
+        )
         return result(withheld)
 
     def _search(self, unit: Request, forecast: _UnitOutcomes, *, rivals: int) -> Withheld | Refusal:
