@@ -79,7 +79,11 @@ class KnownNode:
             for name, tally in view.snapshot.tallies.items()
             if is_compute(name) and not view.nri
         }
-        hidden = any(_hides(model, view, use, specs[use.key]) for use in view.pods if use.key in specs)
+        hidden = any(
+            _has_unlisted_allocations(model, view, use, specs[use.key])
+            for use in view.pods
+            if use.key in specs
+        )
         return cls(model, view, requests, {**allocatable, **view.without_plugin}, hidden)
 
     def exceeded(self, pod: Pod, leaving: Collection[PodKey] = ()) -> tuple[ResourceName, ...]:
@@ -237,7 +241,7 @@ class _Search:
         # containers.
         self._view = replace(known.view, granted={})
         self._proceed = proceed
-        self._left = MAX_TRIALS
+        self._trials_left = MAX_TRIALS
         self.snapshot = self._view.without({pod.key})
 
     def state(self, leaving: Collection[PodKey]) -> ManagersState | StateUnknown:
@@ -247,8 +251,8 @@ class _Search:
         return state_of(snapshot, cpu=self._node.cpu, memory=self._node.memory)
 
     def _may_try(self) -> bool:
-        self._left = self._left - 1 if self._left > 0 and self._proceed() else -1
-        return self._left >= 0
+        self._trials_left = self._trials_left - 1 if self._trials_left > 0 and self._proceed() else -1
+        return self._trials_left >= 0
 
     def _verified(self, found: PodPrediction, node: KubeletModel) -> bool:
         return found.admitted and (found.certain or not node.refuses)
@@ -256,12 +260,12 @@ class _Search:
     def admits(self, state: ManagersState, pod: Pod, node: KubeletModel) -> bool:
         return self._may_try() and self._verified(predict_pod(node, state, pod), node)
 
-    def _after(self, leaving: Collection[PodKey]) -> PodPrediction | None:
+    def _predict_without(self, leaving: Collection[PodKey]) -> PodPrediction | None:
         state = self.state(leaving) if self._may_try() else None
         return predict_pod(self._node, state, self._pod) if isinstance(state, ManagersState) else None
 
     def _helps(self, leaving: Collection[PodKey]) -> bool:
-        found = None if self._known.exceeded(self._pod, leaving) else self._after(leaving)
+        found = None if self._known.exceeded(self._pod, leaving) else self._predict_without(leaving)
         return found is not None and self._verified(found, self._node)
 
     def without_init(self, state: ManagersState, rejection: Rejection) -> tuple[str, ...]:
@@ -273,8 +277,8 @@ class _Search:
         names = [one.name for one in pod.init_containers if one.kind is ContainerKind.INIT]
 
         def helps(removed: Collection[str]) -> bool:
-            rest = tuple(one for one in pod.init_containers if one.name not in removed)
-            smaller = replace(pod, init_containers=rest)
+            remaining = tuple(one for one in pod.init_containers if one.name not in removed)
+            smaller = replace(pod, init_containers=remaining)
             return not self._known.exceeded(smaller) and self.admits(state, smaller, self._node)
 
         if not names or rejection.container in names or not helps(names):
@@ -283,12 +287,15 @@ class _Search:
             fewer = [other for other in names if other != name]
             if fewer and helps(fewer):
                 names = fewer
-        return tuple(names) if self._left >= 0 else ()
+        return tuple(names) if self._trials_left >= 0 else ()
 
     def resize(self, state: ManagersState, pod: Pod, rejection: Rejection) -> Pod | None:
         """Return the pod with requests that are admitted. Later containers may have to change, too."""
         proposals = resized_pods(
-            self._node, pod, rejection, memory_open=lambda mask: not any(_ties(self.snapshot, mask))
+            self._node,
+            pod,
+            rejection,
+            memory_open=lambda mask: not any(_blocking_memory(self.snapshot, mask)),
         )
         names = ["", *(one.name for one in pod.in_order)]
         for resized in islice(proposals, MAX_PROPOSALS):
@@ -308,7 +315,7 @@ class _Search:
         holders = tuple(use.key for use in self.snapshot.pods if use.holds_resources)
         leaving = proposed = next(filter(self._helps, self._proposed_evictions(rejection)), None)
         if leaving is None:
-            empty = self._after(holders)
+            empty = self._predict_without(holders)
             if empty is None or not self._verified(empty, self._node):
                 return None if empty is not None and not empty.admitted and empty.certain else ()
             if self._known.exceeded(self._pod, holders):
@@ -318,7 +325,7 @@ class _Search:
             fewer = tuple(other for other in leaving if other != key)
             if fewer and self._helps(fewer):
                 leaving = fewer
-        if proposed is None and self._left < 0:
+        if proposed is None and self._trials_left < 0:
             return ()  # The search has ended early: most of these pods may not be in the way.
         # The proposals treat the pod as one request, but its containers may go to different NUMA nodes. So a
         # smaller set of pods may do.
@@ -347,7 +354,7 @@ def _differences(pod: Pod, resized: Pod) -> Iterator[NewAmount]:
                 yield NewAmount(before.name, name, before.requests[name] // unit, amount // unit)
 
 
-def _ties(snapshot: Snapshot, mask: int) -> Iterator[tuple[PodKey, int, int]]:
+def _blocking_memory(snapshot: Snapshot, mask: int) -> Iterator[tuple[PodKey, int, int]]:
     """Yield (pod, mask, bytes) of the allocations that keep the memory manager from using ``mask``.
 
     These are on a different but overlapping set of NUMA nodes (``calculateHints``).
@@ -369,12 +376,12 @@ def _memory_tie(node: KubeletModel, snapshot: Snapshot, rejection: Rejection) ->
         return None
     for mask in masks_by_width(node.topology.nodes):
         if all(need.free_on(mask) >= need.amount for need in memory):
-            holders = tuple(_ties(snapshot, mask))
+            holders = tuple(_blocking_memory(snapshot, mask))
             return MemoryTie(mask, snapshot.usage(MEMORY, mask).free, holders) if holders else None
     return None
 
 
-def _hides(node: KubeletModel, view: NodeView, use: PodUse, spec: Pod) -> bool:
+def _has_unlisted_allocations(node: KubeletModel, view: NodeView, use: PodUse, spec: Pod) -> bool:
     """Return whether the pod's init containers keep CPUs or devices that PodResources does not list."""
     if all(one.kind is not ContainerKind.INIT for one in spec.init_containers):
         return False

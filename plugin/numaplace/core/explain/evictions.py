@@ -66,14 +66,14 @@ def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodK
             freed[pod.key] += now.held(_healthy_part(now, container))
     found = {}
     for places in _places(now, total, spread=spread):
-        leaving = _leaving(now, total, places, freed=freed, weights=weights)
+        leaving = _pods_to_evict(now, total, places, freed=freed, weights=weights)
         if leaving:
             pods = sorted(member for key in leaving for member in members[key])
             found[tuple(pods)] = sum(weights[key] for key in leaving)
     return sorted(found, key=lambda keys: (len(keys), found[keys], keys))
 
 
-def _leaving(
+def _pods_to_evict(
     now: Snapshot,
     total: Amounts,
     places: Places,
@@ -81,21 +81,21 @@ def _leaving(
     freed: Mapping[PodKey, Sequence[Held]],
     weights: Mapping[PodKey, float],
 ) -> tuple[PodKey, ...] | None:
-    must, others = list[Holder](), list[Holder]()
+    required, others = list[Holder](), list[Holder]()
     for key, held in freed.items():
         if frees := _amounts_within(held, places):
-            (must if _ties_memory(held, places) else others).append(Holder(key, frees, weights[key]))
+            (required if _blocks_memory(held, places) else others).append(Holder(key, frees, weights[key]))
     lacking = {}
     for name, mask in places.items():
         usage = now.usage(name, mask) if mask else now.off_nodes(name)
-        free = usage.free + sum(one.frees.get(name, 0) for one in must)
+        free = usage.free + sum(one.frees.get(name, 0) for one in required)
         if free < total[name]:
             lacking[name] = total[name] - free
     more = fewest(others, lacking)
-    return None if more is None else (*keys_of(must), *more)
+    return None if more is None else (*keys_of(required), *more)
 
 
-def _ties_memory(held: Iterable[Held], places: Places) -> bool:
+def _blocks_memory(held: Iterable[Held], places: Places) -> bool:
     """Return whether a pod has memory on a set of NUMA nodes that overlaps the wanted set, but differs.
 
     Until that pod is gone, the kubelet allocates memory of these NUMA nodes only as the pod's set
@@ -189,7 +189,7 @@ def fewest(holders: Iterable[Holder], lacking: Amounts) -> tuple[PodKey, ...] | 
     ]
     if not _suffice(useful, lacking):
         return None
-    for size in range(_least(useful, lacking), len(useful) + 1):
+    for size in range(_lower_bound(useful, lacking), len(useful) + 1):
         pool = _without_equals(useful, keep=size)
         if comb(len(pool), size) > MAX_COMBINATIONS:
             break
@@ -211,7 +211,7 @@ def _suffice(holders: Sequence[Holder], lacking: Amounts) -> bool:
     return all(sum(one.frees[name] for one in holders) >= amount for name, amount in lacking.items())
 
 
-def _least(useful: Sequence[Holder], lacking: Amounts) -> int:
+def _lower_bound(useful: Sequence[Holder], lacking: Amounts) -> int:
     """Return a lower bound on the number of pods, by considering each resource alone."""
     least = 1
     for name, amount in lacking.items():
@@ -237,10 +237,12 @@ def _without_equals(useful: Sequence[Holder], *, keep: int) -> list[Holder]:
 
 
 def _greedy(useful: Sequence[Holder], lacking: Amounts) -> list[Holder]:
-    left, chosen, rest = dict(lacking), list[Holder](), list(useful)
+    left, chosen, candidates = dict(lacking), list[Holder](), list(useful)
     while any(left.values()):
-        best = max(rest, key=lambda one: sum(min(one.frees[n], a) / lacking[n] for n, a in left.items()))
-        rest.remove(best)
+        best = max(
+            candidates, key=lambda one: sum(min(one.frees[n], a) / lacking[n] for n, a in left.items())
+        )
+        candidates.remove(best)
         chosen.append(best)
         left = {name: max(0, amount - best.frees[name]) for name, amount in left.items()}
     for one in list(chosen):
