@@ -188,7 +188,7 @@ class World:
                 await self.live(timeout_seconds=1)
             case "wait":
                 self.now += (0.05, 0.4, 1.1, 7.0, 40.0)[number % 5]
-        await self.steerer.look()
+        await self.steerer.decide_if_due()
 
     def check(self):
         """Assert that the decision is published, and that nothing is withheld while the state is unknown."""

@@ -212,7 +212,7 @@ async def test_a_kubelet_that_is_behind_goes_by_no_old_list(root, monkeypatch):
     async with site.kubelet, steered(site, times=Times()) as served:
         await placed(site, "p0", {GPU: 1})
         await until(lambda: hidden(site, GPU) == {0})
-        monkeypatch.setattr("numaplace.daemon.features.steering.publisher.LISTS_WITHOUT_QUESTION", 0)
+        monkeypatch.setattr("numaplace.daemon.features.steering.publisher.MAX_UNCONFIRMED_LISTS", 0)
         monkeypatch.setattr(type(served.service(GPU)), "shown_by", lambda *_: False)
         assert (await placed(site, "p1", {GPU: 1})).admitted
         assert (await placed(site, "p2", {GPU: 1})).admitted

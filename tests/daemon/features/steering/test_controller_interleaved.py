@@ -105,7 +105,7 @@ async def test_switched_off_while_the_configuration_is_asked_for(unknown):
 
 async def switched_off_in_a_look(world):
     sent = published_from_now(world)
-    await world.steerer.look()
+    await world.steerer.decide_if_due()
     assert not world.settings.on
     assert not [withheld for on, withheld in sent if withheld and not on]
 
@@ -120,14 +120,14 @@ async def test_switched_on_while_the_configuration_is_asked_for(unknown):
         return await find()
 
     unknown.find = found
-    await unknown.steerer.look()
+    await unknown.steerer.decide_if_due()
     assert unknown.published[GPU].withheld == 1
 
 
 async def test_a_failure_is_not_over_because_an_older_list_was_taken(world):
     world.steerer.reset()
     go = delivery_held_up(world)
-    look = asyncio.create_task(world.steerer.look())
+    look = asyncio.create_task(world.steerer.decide_if_due())
     await until_held_up(look)
     assert world.steerer.lost_alignment(GPU)
     go.set()
@@ -153,7 +153,7 @@ async def test_an_allocate_that_is_given_up_leaves_what_is_said(world):
     assert call.cancelled()
     world.check()
     go.set()
-    await world.steerer.look()
+    await world.steerer.decide_if_due()
     world.check()
 
 
@@ -180,7 +180,7 @@ async def test_devices_of_an_admission_that_failed_may_be_free(quiet):
         for _ in range(3):
             world.now += 1.1
             await world.live(timeout_seconds=1)
-            await world.steerer.look()
+            await world.steerer.decide_if_due()
     else:
         world.now += 0.01
         device = DeviceId(DEVICES[GPU][3].id)
@@ -194,7 +194,7 @@ async def test_devices_of_an_admission_that_failed_may_be_free(quiet):
     for _ in range(3):
         world.now += 16
         await world.live(timeout_seconds=1)
-        await world.steerer.look()
+        await world.steerer.decide_if_due()
     assert world.published[GPU].withheld == 1, "it is as if nothing had been"
     world.check()
 
@@ -242,7 +242,7 @@ async def test_a_list_that_comes_while_the_checkpoint_is_read(world):
 
     world.checkpoint.refresh = refreshed
     world.checkpoint.written = {vendor: frozenset(("x0",))}
-    await world.steerer.look()
+    await world.steerer.decide_if_due()
     assert world.node_state.now.unlisted == {}
 
 

@@ -38,11 +38,11 @@ async def withhold_first_node(served):
     """Steering would take that back with its next look at rest, so it takes none from now on."""
     paused = asyncio.Event()
 
-    async def no_look():
+    async def no_decision():
         paused.set()
         await asyncio.Event().wait()
 
-    served.steerer.look = no_look
+    served.steerer.decide_if_due = no_decision
     served.steerer.wake()
     await paused.wait()
     assert await served.exposure.change({VF: 0b1})

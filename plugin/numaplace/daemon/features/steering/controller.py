@@ -28,7 +28,7 @@ from numaplace.daemon.features.steering.quiescence import Quiescence
 from numaplace.daemon.features.steering.report import Passing
 from numaplace.daemon.features.steering.settings import Settings
 from numaplace.daemon.features.steering.status import SteeringStatus
-from numaplace.daemon.features.steering.suspension import BreakerBox, Suspension, WrittenDown
+from numaplace.daemon.features.steering.suspension import BreakerBox, CheckpointReader, Suspension
 from numaplace.daemon.kubelet_probe import KubeletProbe
 from numaplace.metrics.labels import SteeringFailure
 from numaplace.util.patience import Stopwatch, patient_timeout
@@ -46,7 +46,7 @@ class SteeringController:
         settings: Settings,
         *,
         probe: KubeletProbe,
-        checkpoint: WrittenDown,
+        checkpoint: CheckpointReader,
         breaker: BreakerBox,
     ) -> None:
         self.context = context
@@ -210,7 +210,7 @@ class SteeringController:
         try:
             while True:
                 self._wake.clear()
-                await self.look()
+                await self.decide_if_due()
                 await self.quiescence.wait(self._wake, self._due_seconds())
         finally:
             self._running = False
@@ -218,11 +218,11 @@ class SteeringController:
             self.mode.close()
 
     def start(self) -> None:
-        """Start to steer in Allocate calls. Between admissions, the caller has to call ``look``."""
+        """Start to steer in Allocate calls. Between admissions, the caller has to call ``decide_if_due``."""
         self._running = True
         self.suspension.begin()
 
-    async def look(self) -> None:
+    async def decide_if_due(self) -> None:
         """Make a decision between admissions, if one is due.
 
         All inputs are read before deciding, so that they describe the same moment.
@@ -231,7 +231,7 @@ class SteeringController:
         if self.mode.busy and self.suspension.why(self.settings) is None:
             return
         if self.settings.on and self.suspension.off(self.settings) is None:
-            await self.quiescence.ask_for_list()
+            await self.quiescence.request_list_if_due()
             await self.suspension.read()
         settings = self.settings
         if settings.gate or not settings.on:

@@ -26,7 +26,7 @@ from numaplace.metrics.labels import SteeringFailure
 from numaplace.util.errors import PeerError
 from numaplace.util.patience import Stopwatch
 
-LISTS_WITHOUT_QUESTION = 1
+MAX_UNCONFIRMED_LISTS = 1
 
 UNDELIVERED = "the kubelet did not accept a device list in time"
 
@@ -80,7 +80,7 @@ class Publisher:
         withheld ones follow once the kubelet has applied that. A single resource needs only one list.
         """
         self._changes += 1
-        mine = self._changes
+        this_change = self._changes
         if freed_too:
             self._used = {}
         first = first_step(self.withheld, following)
@@ -88,13 +88,16 @@ class Publisher:
         several = sum(self.withheld.get(one) != following.get(one) for one in names) > 1
         if several and first not in (self.withheld, following):
             self._publish(first)
-            arrived = await self._arrived(least_seconds, ask_anyway=True)
-            if mine != self._changes:
+            arrived = await self._wait_until_applied(least_seconds, always_confirm=True)
+            if this_change != self._changes:
                 return True
             if not arrived:
                 return False
         self._publish(following)
-        return await self._arrived(least_seconds, ask_anyway=False) or mine != self._changes
+        return (
+            await self._wait_until_applied(least_seconds, always_confirm=False)
+            or this_change != self._changes
+        )
 
     async def switch(self, following: Withheld, seconds: float, *, in_allocate: bool = False) -> bool:
         """Change all resources at once, between two decisions of the Topology Manager.
@@ -104,14 +107,17 @@ class Publisher:
         if following == self.withheld and not self._recent():
             return True
         self.send(following, chosen={}, in_call=in_allocate)
-        mine, recent = self._changes, self._recent()
+        this_change, recent = self._changes, self._recent()
         if in_allocate and len(recent) == 1 and (receipt := self._receipts.get(recent[0])):
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._times.receipt_seconds):
                     await receipt()
                 self._sent_at = tuple(one for one in self._sent_at if one not in recent)
                 recent = ()
-        return await self._arrived(seconds, ask_anyway=True, sent=recent) or mine != self._changes
+        return (
+            await self._wait_until_applied(seconds, always_confirm=True, sent=recent)
+            or this_change != self._changes
+        )
 
     def send(
         self, following: Withheld, *, chosen: Mapping[ResourceName, frozenset[DeviceId]], in_call: bool
@@ -136,7 +142,7 @@ class Publisher:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds), self._settling:
                 if not self.withheld:
-                    await self._arrived(seconds, ask_anyway=True)
+                    await self._wait_until_applied(seconds, always_confirm=True)
 
     def lately_withheld(self, resources: Collection[ResourceName]) -> bool:
         since = self._clock() - self._times.blame_seconds
@@ -157,10 +163,12 @@ class Publisher:
                 self._context.report.list_sent(resource)
                 self.devices_changed()
 
-    async def _arrived(self, least_seconds: float, *, ask_anyway: bool, sent: Collection[float] = ()) -> bool:
+    async def _wait_until_applied(
+        self, least_seconds: float, *, always_confirm: bool, sent: Collection[float] = ()
+    ) -> bool:
         """Wait until the kubelet has all device lists. Return ``False`` after a timeout.
 
-        A single recent list only has to be written, unless ``ask_anyway`` is set. Otherwise
+        A single recent list only has to be written, unless ``always_confirm`` is set. Otherwise
         GetAllocatableResources must show the new topology. Lists that are recent now, and those sent at the
         times ``sent``, count as recent throughout this call, because a daemon that is short of CPU writes a
         list long after it has published it.
@@ -173,7 +181,7 @@ class Publisher:
                 if not await one.delivered(seconds - waited.seconds):
                     return False
         recent = (*recent, *(one for one in self._recent() if one not in recent))
-        if not recent or (len(recent) <= LISTS_WITHOUT_QUESTION and not ask_anyway):
+        if not recent or (len(recent) <= MAX_UNCONFIRMED_LISTS and not always_confirm):
             return True
         seconds = max(self._times.confirm_seconds, least_seconds)
         with suppress(PeerError), Stopwatch() as waited:

@@ -58,7 +58,7 @@ class Quiescence:
         due = shortly_after if taken_at < shortly_after else taken_at + self._times.quiet_seconds
         return max(due, self._not_before)
 
-    async def ask_for_list(self) -> None:
+    async def request_list_if_due(self) -> None:
         due = self.list_due_seconds
         if due is None or due > self._clock():
             return

@@ -21,7 +21,7 @@ from numaplace.util.trouble_log import TroubleLog
 
 FAILED = "steering failed; all topology is published"
 
-COME_AND_GO = frozenset(
+ALLOCATION_DEPENDENT = frozenset(
     {
         Reason.NOTHING_TO_GAIN,
         Reason.CONFLICT,
@@ -43,8 +43,8 @@ class Passing(StrEnum):
     STARTED = ""  # Matches ``Reason.KUBELET_STARTED`` without a clause.
 
 
-_PASSING = frozenset(Passing)
-_OF_A_MOMENT = frozenset({Reason.STATE_UNKNOWN, Reason.KUBELET_STARTED})
+_TRANSIENT_CAUSES = frozenset(Passing)
+_TRANSIENT_REASONS = frozenset({Reason.STATE_UNKNOWN, Reason.KUBELET_STARTED})
 
 
 class SteeringReport:
@@ -60,11 +60,13 @@ class SteeringReport:
         self.metrics.count_decision(decision, duration_seconds=duration_seconds)
 
     def in_force(self, decision: SteeringDecision) -> None:
-        lasting = [one for one in decision.refusals if one.reason not in COME_AND_GO]
+        lasting = [one for one in decision.refusals if one.reason not in ALLOCATION_DEPENDENT]
         reasons = frozenset(one.reason for one in lasting)
-        passing = any(one.reason in _OF_A_MOMENT and one.what in _PASSING for one in lasting)
+        is_transient = any(
+            one.reason in _TRANSIENT_REASONS and one.what in _TRANSIENT_CAUSES for one in lasting
+        )
         under_way = any(one.reason is Reason.UNDER_ADMISSION for one in decision.refusals)
-        if passing or under_way or Reason.FAILED in reasons or reasons == self._reasons:
+        if is_transient or under_way or Reason.FAILED in reasons or reasons == self._reasons:
             return
         self._reasons = reasons
         named = {resource: nodes_of(mask) for resource, mask in decision.withheld.items()}

@@ -26,7 +26,7 @@ from numaplace.daemon.features.steering.settings import Settings
 from numaplace.daemon.kubelet_probe import NOT_ASKED, KubeletProbe
 
 
-class WrittenDown(Protocol):
+class CheckpointReader(Protocol):
     """The devices in use according to the kubelet's checkpoint (``adapters.kubelet.checkpoint``)."""
 
     @property
@@ -68,7 +68,7 @@ class Suspension:
         *,
         probe: KubeletProbe,
         quiescence: Quiescence,
-        checkpoint: WrittenDown,
+        checkpoint: CheckpointReader,
         breaker: BreakerBox,
         mode_off: Callable[[], Decided | None],
     ) -> None:
@@ -138,11 +138,11 @@ class Suspension:
             over = self._context.clock() - self._restarted_at >= self._context.times.restart_seconds
             if self._quiescence.quiet and (over or not (self._missing or self._unread)):
                 self._restarted_at, self._in_use_before, self._missing = None, {}, ()
-        return self._for_now(settings)
+        return self._transient_reason(settings)
 
     def why(self, settings: Settings) -> Decided | None:
         """Return the lasting or transient reason why steering is suspended, or ``None``."""
-        return self.off(settings) or self._for_now(settings)
+        return self.off(settings) or self._transient_reason(settings)
 
     def off(self, settings: Settings) -> Decided | None:
         """Return why steering is impossible with this kubelet and these settings, or ``None``."""
@@ -178,7 +178,7 @@ class Suspension:
             - self._context.in_use(resource)
         )
 
-    def _for_now(self, settings: Settings) -> Decided | None:
+    def _transient_reason(self, settings: Settings) -> Decided | None:
         now, seen = self._context.clock(), self._context.state.observation
         if self._breaker.left_seconds(now) is not None:
             return refused(Reason.HELD_OFF, self._breaker.pod)

@@ -112,7 +112,7 @@ class Guessing(Mode):
         try:
             # Log only between admissions: after an Allocate call, the decision changes again within moments.
             context.report.in_force(decided.decision)
-            await self._put(
+            await self._publish_decision(
                 decided, model, requests, freed_too=seen.proved, least_seconds=context.times.at_rest_seconds
             )
         except NoSetError as error:
@@ -125,9 +125,9 @@ class Guessing(Mode):
         if controller.settings != settings or controller.suspension.why(settings) is not None:
             return
         self._seen = None
-        await self._put(found.decided, found.model, found.requests)
+        await self._publish_decision(found.decided, found.model, found.requests)
 
-    async def _put(
+    async def _publish_decision(
         self,
         decided: Decided,
         model: KubeletModel,

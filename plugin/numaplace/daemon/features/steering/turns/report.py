@@ -97,7 +97,7 @@ class TurnReport:
         if devices is None or not step.decision.steers:
             return
         mask = union_of(devices[one].mask for one in ids if one in devices)
-        otherwise = _otherwise(step, mask)
+        otherwise = _without_steering(step, mask)
         self.grants.put(granted, otherwise)
         self._context.report.grant(resource, ids, mask=mask, otherwise=otherwise, strategy=step.strategy)
 
@@ -113,7 +113,7 @@ class TurnReport:
         if refusal is None or refusal.reason is Reason.NOTHING_TO_GAIN:
             for step in turn.steps:
                 planned = step.decision.requests[0].steered.mask or 0
-                if _otherwise(step, _mask_of(step, pod, snapshot) or planned):
+                if _without_steering(step, _mask_of(step, pod, snapshot) or planned):
                     self._context.report.metrics.count_score_selection(step.strategy)
             for note in _marker_notes(pod, turn, snapshot):
                 self._send(note)
@@ -135,7 +135,7 @@ def _has_marked_init_container(pod: Pod) -> bool:
     return any(one.kind is ContainerKind.INIT and one.limits.get(MARKER) for one in pod.init_containers)
 
 
-def _otherwise(step: Step, mask: int) -> WithoutSteering | None:
+def _without_steering(step: Step, mask: int) -> WithoutSteering | None:
     """Return where the kubelet alone would have placed a container that is on ``mask``, if elsewhere."""
     forecast = step.decision.requests[0]
     stock, steered = forecast.stock.mask or 0, forecast.steered.mask or 0
@@ -156,7 +156,7 @@ def _marker_notes(pod: Pod, turn: Turn, snapshot: Snapshot) -> Iterator[Note]:
         if any(resource != MARKER for resource, _ in step.grants):
             continue
         mask = _mask_of(step, pod, snapshot)
-        if otherwise := _otherwise(step, mask):
+        if otherwise := _without_steering(step, mask):
             text = steered_text(mask, instead_of=otherwise, strategy=step.strategy)
         elif mask and mask == step.decision.requests[0].wanted.mask:
             text = f"on {numa_text(mask)}, where the kubelet and {step.strategy} agree"
