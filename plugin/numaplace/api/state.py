@@ -332,10 +332,10 @@ def _positions_of(located: LocatedResources) -> _Positions:
     """
     numbers: dict[str, dict[str, int]] = defaultdict(lambda: defaultdict(count().__next__))
     found = {}
-    for resource, there in sorted(located.items()):
-        for id_, site in there.sites.items():
+    for resource, of_resource in sorted(located.items()):
+        for id_, site in of_resource.sites.items():
             host, root, switch, card = (numbers[""][area] for area in site[Level.PHB :: -1])
-            function = numbers[site[Level.CARD]][there.port_of[id_]] % 8
+            function = numbers[site[Level.CARD]][of_resource.port_of[id_]] % 8
             found[resource, id_] = f"{host}/{root}/{switch}/{card}/{card}.{function}"
     return found
 
@@ -350,18 +350,20 @@ def _write_groups(view: NodeView, positions: _Positions) -> Iterator[DeviceGroup
         counts = Counter((device.mask, device.healthy) for device in devices.values())
         allocated = Counter(devices[id_].mask for id_ in in_use if devices[id_].healthy)
         unlisted = Counter(devices[id_].mask for id_ in in_use.difference(listed.get(resource, ())))
-        there = view.located.get(resource, NOT_LOCATED)
-        unit = there.sharing.unit if there.ports else None
+        located = view.located.get(resource, NOT_LOCATED)
+        unit = located.sharing.unit if located.ports else None
         places = Counter((device.mask, positions.get((resource, id_))) for id_, device in devices.items())
         hive_at = {
-            positions.get((resource, id_)): number for number, hive in enumerate(there.hives) for id_ in hive
+            positions.get((resource, id_)): number
+            for number, hive in enumerate(located.hives)
+            for id_ in hive
         }
         for mask in sorted({mask for mask, _ in counts}):
             healthy, unhealthy = counts[mask, True], counts[mask, False]
             here = {place: n for (where, place), n in places.items() if place and where == mask}
             amounts = (healthy, unhealthy, unlisted[mask], allocated[mask])
             hives = {place: hive_at[place] for place in here if place in hive_at}
-            yield DeviceGroup(resource, nodes_of(mask), *amounts, there.known_kind, here, unit, hives)
+            yield DeviceGroup(resource, nodes_of(mask), *amounts, located.known_kind, here, unit, hives)
 
 
 def _shared_numbers(snapshot: Snapshot) -> _Numbers:

@@ -57,7 +57,7 @@ MAX_CPU = 0xFFFF
 
 
 @dataclass(slots=True)
-class _Known:
+class _KnownPod:
     """A pod of the previous response, with its sorted serialization and the forms in which it has arrived."""
 
     pod: PodUse
@@ -73,8 +73,8 @@ class ListDecoder:
         self._raw = b""
         self._pods: tuple[PodUse, ...] = ()
         self._by_form: dict[bytes, PodUse] = {}
-        self._known: dict[int, _Known] = {}
-        self._ordered: dict[bytes, _Known] = {}
+        self._known: dict[int, _KnownPod] = {}
+        self._ordered: dict[bytes, _KnownPod] = {}
         self._parts = 0
         self._resources: set[ResourceName] = set()
 
@@ -100,8 +100,8 @@ class ListDecoder:
     def _new_pods(self, raw: bytes) -> Generator[None, None, tuple[PodUse, ...]]:
         forms = _split(raw)
         found = list(map(self._by_form.get, forms))
-        for place in [place for place, pod in enumerate(found) if pod is None]:
-            found[place] = self._by_form.get(forms[place]) or (yield from self._learn(forms[place]))
+        for index in [index for index, pod in enumerate(found) if pod is None]:
+            found[index] = self._by_form.get(forms[index]) or (yield from self._learn(forms[index]))
             yield
         return cast(tuple[PodUse, ...], tuple(found))
 
@@ -111,7 +111,7 @@ class ListDecoder:
         known = self._ordered.get(ordered)
         if known is None:
             pod = yield from _pod_of(message)
-            known = self._ordered[ordered] = self._known[id(pod)] = _Known(pod, ordered, _parts_of(pod))
+            known = self._ordered[ordered] = self._known[id(pod)] = _KnownPod(pod, ordered, _parts_of(pod))
             self._parts += known.parts
             self._resources |= _resources_of(pod)
             if len(self._resources) > MAX_RESOURCES:
