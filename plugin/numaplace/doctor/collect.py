@@ -152,14 +152,14 @@ async def _kubelet(options: ProbeOptions, env: Mapping[str, str]) -> tuple[Kubel
     The file is preferred to configz if the user named it, if it agrees with configz, or if it has changed or
     is invalid, which matters at the kubelet's next start.
     """
-    look = partial(
+    read = partial(
         look_at_configuration,
         options.config,
         file=options.kubelet_file,
         folder=options.kubelet_folder,
         usual_file=options.usual_kubelet_file,
     )
-    file = await in_thread(look, name="kubelet configuration")
+    file = await in_thread(read, name="kubelet configuration")
     if options.kubelet_file or options.kubelet_folder or file.changed or file.refused:
         return file, ""
     running = await read_configz(options.config, env)
@@ -293,10 +293,10 @@ async def _calls(client: PodResources, socket: SocketFact, options: ProbeOptions
 async def _timed(clock: Callable[[], float], call: Awaitable[_T]) -> tuple[CallFact, _T | None]:
     start = clock()
     try:
-        answer = await call
+        response = await call
     except PeerError as error:
         return CallFact(error.code, clock() - start, str(error)), None
-    return CallFact("OK", clock() - start), answer
+    return CallFact("OK", clock() - start), response
 
 
 def _limits(options: ProbeOptions) -> LimitsFact:

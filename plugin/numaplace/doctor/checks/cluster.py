@@ -16,14 +16,14 @@ from numaplace.doctor.findings import Finding
 CONNECTED = "numaplace_cluster_watch_connected"
 CALLS = "numaplace_cluster_watch_calls_total"
 DROPPED = "numaplace_cluster_dropped_objects"
-_LOST = "decisions use PodResources alone: a pod's other requests are not known"
+_WITHOUT_WATCH = "decisions use PodResources alone: a pod's other requests are not known"
 _ADVICE = {
     "401": "the token is not accepted: mount the service account's token (automountServiceAccountToken)",
     "403": "allow list and watch of pods for the daemon's service account (the chart's RBAC)",
     "CREDENTIALS": "mount the service account's token and ca.crt, or correct the kubeconfig",
     "UNAVAILABLE": "let the daemon reach the API server: NetworkPolicy, proxy, KUBERNETES_SERVICE_HOST",
 }
-_LOOK = "see the API server's response in the daemon's log"
+_SEE_LOG = "see the API server's response in the daemon's log"
 
 
 def cluster(facts: Facts) -> Iterator[Finding]:
@@ -51,24 +51,24 @@ def cluster(facts: Facts) -> Iterator[Finding]:
             yield _published(seen.published)
 
 
-def _published(page: PublisherStatus | None) -> Finding:
-    if page is None:
+def _published(status: PublisherStatus | None) -> Finding:
+    if status is None:
         return Finding.warning(
             "topology-not-published",
             "free resources are not published to schedulers, although cluster.nodeResourceTopology is true",
             "the daemon has no endpoint /node-resource-topology",
             "it needs the API server; restart it if the setting is newer than the daemon",
         )
-    if page.other_producer:
+    if status.other_producer:
         return Finding.warning(
             "topology-producer-conflict",
             "the node's NodeResourceTopology object has another producer, so numaplace does not write it",
-            page.problem,
-            page.advice,
+            status.problem,
+            status.advice,
         )
-    if page.problem:
+    if status.problem:
         what = "schedulers do not know the free resources of each NUMA node"
-        return Finding.warning("topology-publish-failed", what, page.problem, page.advice)
+        return Finding.warning("topology-publish-failed", what, status.problem, status.advice)
     return Finding.ok("topology-published", "the node's NodeResourceTopology object is up to date")
 
 
@@ -82,7 +82,7 @@ def _used(seen: DaemonFact, *, wanted: bool) -> Finding:
             )
         return Finding.warning(
             "api-server-not-used",
-            f"the API server is not used, although cluster.enabled is true; {_LOST}",
+            f"the API server is not used, although cluster.enabled is true; {_WITHOUT_WATCH}",
             detail,
             "the daemon needs NODE_NAME (the node's name, by fieldRef spec.nodeName) and a service account's "
             "token, or KUBECONFIG; its log names the missing setting",
@@ -94,7 +94,7 @@ def _used(seen: DaemonFact, *, wanted: bool) -> Finding:
     known = [advice for code, advice in _ADVICE.items() if code in codes]
     return Finding.warning(
         "watch-disconnected",
-        f"the daemon does not watch this node's pods now; {_LOST}",
+        f"the daemon does not watch this node's pods now; {_WITHOUT_WATCH}",
         f"{CONNECTED} is 0; calls since its start by code: {shown or 'none'}",
-        "; ".join((*known, _LOOK)),
+        "; ".join((*known, _SEE_LOG)),
     )

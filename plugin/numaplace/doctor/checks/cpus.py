@@ -21,12 +21,12 @@ def cpus_beside_devices(config: Config, settings: KubeletSettings) -> Iterator[F
     """Yield findings if the static CPU manager assigns CPUs without regard to numaplace's devices."""
     if settings.policy != PolicyName.NONE or settings.cpu_policy != STATIC or not config.serves:
         return
-    yield _apart(config)
+    yield _alignment_finding(config)
     if Strategy.LEAST_ALLOCATED in config.strategies:
         yield from _uneven(config)
 
 
-def _apart(config: Config) -> Finding:
+def _alignment_finding(config: Config) -> Finding:
     seen = (
         "cpuManagerPolicy static under topologyManagerPolicy none: the kubelet chooses CPUs without regard "
         "to devices"

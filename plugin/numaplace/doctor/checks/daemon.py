@@ -31,7 +31,7 @@ def daemon(facts: Facts) -> Iterator[Finding]:
             "set http.address, for example 127.0.0.1:9477, or read the daemon's log",
         )
     elif not seen.status:
-        yield _silent(facts, seen)
+        yield _unreachable(facts, seen)
     elif not seen.values("numaplace_build_info"):
         yield Finding.problem(
             "address-in-use",
@@ -42,12 +42,12 @@ def daemon(facts: Facts) -> Iterator[Finding]:
     else:
         yield _ready(seen)
         yield from _handover(facts, seen)
-        yield from _complaints(seen)
+        yield from _metric_findings(seen)
         yield from variables(seen)
         yield from _starvation(seen)
 
 
-def _silent(facts: Facts, seen: DaemonFact) -> Finding:
+def _unreachable(facts: Facts, seen: DaemonFact) -> Finding:
     serving = [
         resource.name
         for resource in facts.config.resources
@@ -104,7 +104,7 @@ def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
         )
 
 
-def _complaints(seen: DaemonFact) -> Iterator[Finding]:
+def _metric_findings(seen: DaemonFact) -> Iterator[Finding]:
     unregistered = [one.labels["resource"] for one in seen.values("numaplace_registered") if not one.value]
     if unregistered and seen.status == 200:
         yield Finding.problem(

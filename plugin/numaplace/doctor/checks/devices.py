@@ -97,9 +97,9 @@ def devices(facts: Facts) -> Iterator[Finding]:
 
 def _found(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Finding]:
     scan = fact.scan
-    placeless = tuple(f"{device.id}: NUMA node " for device in scan.devices if not device.nodes)
+    without_node = tuple(f"{device.id}: NUMA node " for device in scan.devices if not device.nodes)
     for warning in scan.warnings:
-        if warning.startswith(placeless) or warning in facts.topology_file_problems:
+        if warning.startswith(without_node) or warning in facts.topology_file_problems:
             continue  # reported by another finding
         yield Finding.warning(
             "scan-warning",
@@ -149,12 +149,12 @@ def _advice(reason: str) -> str:
 
 
 def _unhealthy(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator[Finding]:
-    ill = [device.id for device in fact.scan.devices if not device.healthy]
-    if ill:
+    unhealthy = [device.id for device in fact.scan.devices if not device.healthy]
+    if unhealthy:
         yield Finding.warning(
             "devices-unhealthy",
-            f"{resource}: {counted(len(ill), 'unhealthy device')}",
-            listed(ill),
+            f"{resource}: {counted(len(unhealthy), 'unhealthy device')}",
+            listed(unhealthy),
             "the file that declares them marks them unhealthy: repair the device, then update the file",
         )
     known = allocatable_ids(facts, resource)
@@ -236,10 +236,10 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
     kinds = kinds_of(resources)
     configured = {resource.name for resource in config.resources}
     served = {name for name in resources if name in configured or may_relay(config.relay, name)}
-    for resource, there in resources.items():
-        every = NO_IDS.union(*there.ports.values())
-        ids = sorted(every.difference(there.sites, there.switch_ports), key=natural_key)
-        if not ids or (resource not in facts.scans and there.sharing.unit is Unit.TICKET):
+    for resource, located in resources.items():
+        every = NO_IDS.union(*located.ports.values())
+        ids = sorted(every.difference(located.sites, located.switch_ports), key=natural_key)
+        if not ids or (resource not in facts.scans and located.sharing.unit is Unit.TICKET):
             continue
         count = f"{resource}: {len(ids)} of {counted(len(every), 'device')} cannot be located on the PCI bus"
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"

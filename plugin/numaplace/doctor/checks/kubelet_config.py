@@ -28,9 +28,9 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
     yield from _version(facts)
     settings = facts.kubelet.settings
     if settings is None:
-        yield _unseen(facts)
+        yield _without_settings(facts)
         return
-    yield _who_decides(facts, settings)
+    yield _policy_finding(facts, settings)
     if facts.kubelet.changed:
         yield Finding.warning(
             "file-changed",
@@ -50,15 +50,15 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
             "daemon while configz is unavailable",
         )
     if not facts.from_configz:
-        yield from _ignored(facts)
+        yield from _unknown_keys(facts)
     settings = settings.of_version(facts.kubelet_version, running=facts.kubelet_socket.listening)
     openshift = is_openshift(settings.gates) or (
         facts.distribution is not None and facts.distribution.name == "OpenShift"
     )
     machine = HostMachine(facts.topology, facts.cpu_topology, facts.memory, settings.minor, openshift)
     if not facts.from_configz:
-        yield from _refused(facts, settings, machine)
-    contradictions = tuple(_disagrees(facts, settings))
+        yield from _start_failures(facts, settings, machine)
+    contradictions = tuple(_contradictions(facts, settings))
     yield from contradictions
     accepted = facts.kubelet_socket.listening and not facts.kubelet.changed and not contradictions
     yield from state_files(facts, machine, accepted=accepted)
@@ -81,11 +81,11 @@ def _version(facts: Facts) -> Iterator[Finding]:
         yield Finding.ok("kubelet-tested", f"kubelet {version}: its minor version was tested")
 
 
-def _unseen(facts: Facts) -> Finding:
-    kubelet, page = facts.kubelet, facts.daemon.steering if facts.daemon else None
-    if page is not None and page.kubelet.policy and not kubelet.refused:
-        detail = f"as the daemon knows it ({page.kubelet.source}); from here, {kubelet.problem}"
-        return _decides(page.kubelet.policy, page.kubelet.scope or "", detail)
+def _without_settings(facts: Facts) -> Finding:
+    kubelet, status = facts.kubelet, facts.daemon.steering if facts.daemon else None
+    if status is not None and status.kubelet.policy and not kubelet.refused:
+        detail = f"as the daemon knows it ({status.kubelet.source}); from here, {kubelet.problem}"
+        return _valid_policy(status.kubelet.policy, status.kubelet.scope or "", detail)
     if kubelet.refused:
         return Finding.problem(
             "file-invalid",
@@ -104,7 +104,7 @@ def _unseen(facts: Facts) -> Finding:
     )
 
 
-def _who_decides(facts: Facts, settings: KubeletSettings) -> Finding:
+def _policy_finding(facts: Facts, settings: KubeletSettings) -> Finding:
     managers = f"CPU manager {settings.cpu_policy}, memory manager {settings.memory_policy}"
     if settings.reserved_cpus:
         managers += f", reserved CPUs {settings.reserved_cpus}"
@@ -119,10 +119,10 @@ def _who_decides(facts: Facts, settings: KubeletSettings) -> Finding:
             f"set topologyManagerPolicy to one of {', '.join(PolicyName)}",
             sets_kubelet=True,
         )
-    return _decides(settings.policy, settings.scope, detail)
+    return _valid_policy(settings.policy, settings.scope, detail)
 
 
-def _decides(policy: str, scope: str, detail: str) -> Finding:
+def _valid_policy(policy: str, scope: str, detail: str) -> Finding:
     if policy == PolicyName.NONE:
         return Finding.ok(
             "topology-manager-policy-none",
@@ -138,7 +138,7 @@ def _decides(policy: str, scope: str, detail: str) -> Finding:
     )
 
 
-def _ignored(facts: Facts) -> Iterator[Finding]:
+def _unknown_keys(facts: Facts) -> Iterator[Finding]:
     """Warn of unknown keys. The kubelet ignores them, and only says so in its log."""
     for key in sorted(map(str, facts.kubelet.document.keys() - KUBELET_CONFIGURATION)):
         yield Finding.warning(
@@ -151,7 +151,7 @@ def _ignored(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def _refused(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> Iterator[Finding]:
+def _start_failures(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> Iterator[Finding]:
     """Yield the settings with which a kubelet does not start. If one runs anyway, it has other settings."""
     runs = facts.kubelet_socket.listening
     gates = settings.gates
@@ -201,7 +201,7 @@ def _not_started(refusal: StartFailure, *, runs: bool) -> Finding:
     )
 
 
-def _disagrees(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
+def _contradictions(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
     """Yield the manager policies that PodResources contradicts.
 
     It reports CPUs and memory only under the static policies.

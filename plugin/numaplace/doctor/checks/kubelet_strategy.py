@@ -37,7 +37,7 @@ def kubelet_strategy(facts: Facts, settings: KubeletSettings) -> Iterator[Findin
     except OptionError:
         return  # Reported as a reason why the kubelet does not start.
     if theirs.strategy is not Strategy.NONE:
-        yield _its_own(facts, settings, theirs, ours=ours)
+        yield _own_strategy(facts, settings, theirs, ours=ours)
     elif ours is not Strategy.NONE:
         missing = ["a Topology Manager policy other than none"] * (settings.policy == PolicyName.NONE)
         missing += ["kubelet 1.38"] * (settings.minor < V1_38)
@@ -52,7 +52,9 @@ def kubelet_strategy(facts: Facts, settings: KubeletSettings) -> Iterator[Findin
         )
 
 
-def _its_own(facts: Facts, settings: KubeletSettings, theirs: PolicyOptions, *, ours: Strategy) -> Finding:
+def _own_strategy(
+    facts: Facts, settings: KubeletSettings, theirs: PolicyOptions, *, ours: Strategy
+) -> Finding:
     summary = f"the kubelet follows a strategy itself ({NUMA_ALLOCATION_STRATEGY}: {theirs.strategy})"
     if not settings.minor:
         return Finding.warning(

@@ -37,29 +37,30 @@ def nri(facts: Facts) -> Iterator[Finding]:
     if facts.config.nri.mode is NriMode.OFF:
         yield Finding.ok("mode-off", "numaplace does not pin containers (nri.mode is off)")
         return
-    page = facts.daemon.nri if facts.daemon else None
-    if problem := _unusable(facts, page):
+    status = facts.daemon.nri if facts.daemon else None
+    if problem := _unusable(facts, status):
         yield Finding.problem(
             "settings-invalid",
             "nri.mode exclusive cannot work on this node, so no container is pinned",
             problem,
             "change the setting that is named, or set nri.mode to follow",
         )
-    elif page is None or not page.connected:
-        yield _not_connected(facts, page)
-    elif not page.reason:
+    elif status is None or not status.connected:
+        yield _not_connected(facts, status)
+    elif not status.reason:
         yield Finding.ok(
-            "runtime-connected", f"{page.runtime} is connected: {len(page.containers)} containers are pinned"
+            "runtime-connected",
+            f"{status.runtime} is connected: {len(status.containers)} containers are pinned",
         )
-    yield from _degraded(page)
-    yield from _others(facts, page)
+    yield from _degraded(status)
+    yield from _others(facts, status)
     yield from _dra_driver(facts)
     yield from _host(facts)
     yield from _quota(facts)
 
 
-def _degraded(page: NriStatus | None) -> Iterator[Finding]:
-    containers = page.degraded if page else ()
+def _degraded(status: NriStatus | None) -> Iterator[Finding]:
+    containers = status.degraded if status else ()
     for reason in sorted({container.reason for container in containers}):
         found = [
             f"{c.namespace}/{c.pod}, container {c.container} {c.message}"
@@ -74,12 +75,12 @@ def _degraded(page: NriStatus | None) -> Iterator[Finding]:
         )
 
 
-def _unusable(facts: Facts, page: NriStatus | None) -> str:
+def _unusable(facts: Facts, status: NriStatus | None) -> str:
     """Return why the settings do not fit the node: the daemon's reason, or doctor's own if no daemon runs."""
-    if facts.daemon is not None and page is not None:
+    if facts.daemon is not None and status is not None:
         samples = facts.daemon.values("numaplace_nri_inactive")
         unusable = any(sample.value for sample in samples if sample.labels.get("reason") == Inactive.SETTINGS)
-        return page.reason if unusable else ""
+        return status.reason if unusable else ""
     if facts.machine is not None and facts.config.nri.mode is NriMode.EXCLUSIVE:
         try:
             facts.machine.allocator(
@@ -138,7 +139,7 @@ def _quota(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
+def _not_connected(facts: Facts, status: NriStatus | None) -> Finding:
     socket = facts.config.nri.socket
     match facts.nri_socket:
         case PathKind.MISSING:
@@ -155,7 +156,7 @@ def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
                 f"{socket}: permission denied",
                 RUN_AS_ROOT if facts.uid else LIFT_CONFINEMENT,
             )
-    if page is None:
+    if status is None:
         return Finding.unknown(
             "connection-unknown",
             "whether the container runtime accepts numaplace is not known: the daemon does not respond",
@@ -164,17 +165,17 @@ def _not_connected(facts: Facts, page: NriStatus | None) -> Finding:
     return Finding.problem(
         "runtime-disconnected",
         "the container runtime is not connected, so no container is pinned",
-        f"{socket}: {page.reason}",
+        f"{socket}: {status.reason}",
         "the daemon's log says since when; the runtime's log says why it rejects a plugin",
     )
 
 
-def _others(facts: Facts, page: NriStatus | None) -> Iterator[Finding]:
-    if page is not None and page.connected and page.reason:
+def _others(facts: Facts, status: NriStatus | None) -> Iterator[Finding]:
+    if status is not None and status.connected and status.reason:
         yield Finding.warning(
             "kubelet-managers-enabled",
             "numaplace pins no container: the kubelet's managers are enabled",
-            page.reason,
+            status.reason,
             "set nri.mode: off, or set the kubelet's policies to none; see docs/nri.md",
         )
         return

@@ -27,7 +27,7 @@ from numaplace.doctor.facts import Facts, SocketFact
 from numaplace.doctor.findings import Finding
 from numaplace.doctor.vendors import change_for
 
-_OURS = "numaplace-"
+_OWN_PREFIX = "numaplace-"
 _ADVICE = (
     "stop the other plugin on this node (remove its DaemonSet from it, or disable the operator's device "
     "plugin), or give numaplace another resource name; the kubelet calls only one of the "
@@ -38,8 +38,8 @@ _ADVICE = (
 def other_plugins(facts: Facts) -> Iterator[Finding]:
     for resource in (one.name for one in facts.config.resources if not _may_attach(facts, one)):
         ours = facts.folder.listeners(socket_prefix(resource))
-        yield from _twice(resource, ours)
-        yield from _named_like(facts, resource)
+        yield from _duplicate_daemons(resource, ours)
+        yield from _by_socket_name(facts, resource)
         yield from _by_devices(facts, resource, serving=bool(ours))
     yield from _leftovers(facts)
     yield _others(facts)
@@ -54,7 +54,7 @@ def _may_attach(facts: Facts, resource: ResourceConfig) -> bool:
     return relay.attach and resource.relay is not None and not accepted(relay.exclude, resource.name)
 
 
-def _twice(resource: ResourceName, ours: Sequence[SocketFact]) -> Iterator[Finding]:
+def _duplicate_daemons(resource: ResourceName, ours: Sequence[SocketFact]) -> Iterator[Finding]:
     if len(ours) > 1:
         yield Finding.warning(
             "duplicate-daemon",
@@ -65,9 +65,9 @@ def _twice(resource: ResourceName, ours: Sequence[SocketFact]) -> Iterator[Findi
         )
 
 
-def _named_like(facts: Facts, resource: ResourceName) -> Iterator[Finding]:
-    page = facts.daemon.relay if facts.daemon is not None else None
-    relayed = {one.endpoint for one in page.resources if one.resource == resource} if page else set()
+def _by_socket_name(facts: Facts, resource: ResourceName) -> Iterator[Finding]:
+    status = facts.daemon.relay if facts.daemon is not None else None
+    relayed = {one.endpoint for one in status.resources if one.resource == resource} if status else set()
     for socket in (*facts.folder.sockets, *facts.registry.sockets):
         owner = plugin_at(socket.path.name, resource)
         # With KUBELET_SOCKET, NVIDIA's plugin keeps its own socket beside the kubelet's.
@@ -75,7 +75,7 @@ def _named_like(facts: Facts, resource: ResourceName) -> Iterator[Finding]:
             yield Finding.problem(
                 "socket-conflict",
                 f"{resource}: another plugin seems to serve it: {owner.title}",
-                f"{_who(socket)} listens on {socket.path}, the name that this plugin uses",
+                f"{_listener(socket)} listens on {socket.path}, the name that this plugin uses",
                 _advice(facts, resource, owner),
             )
 
@@ -126,7 +126,9 @@ def _held(facts: Facts, resource: ResourceName) -> set[DeviceId]:
 
 
 def _leftovers(facts: Facts) -> Iterator[Finding]:
-    dead = [one.path.name for one in facts.folder.sockets if one.error and one.path.name.startswith(_OURS)]
+    dead = [
+        one.path.name for one in facts.folder.sockets if one.error and one.path.name.startswith(_OWN_PREFIX)
+    ]
     if dead:
         yield Finding.ok(
             "stale-sockets",
@@ -139,17 +141,17 @@ def _others(facts: Facts) -> Finding:
     others = [
         one
         for one in (*facts.folder.sockets, *facts.registry.sockets)
-        if one.path.name != KUBELET_SOCKET and not one.path.name.startswith(_OURS)
+        if one.path.name != KUBELET_SOCKET and not one.path.name.startswith(_OWN_PREFIX)
     ]
     if not others:
         return Finding.ok(
             "no-other-sockets", "no other plugin has a socket here", f"scanned {facts.folder.path}"
         )
-    shown = (f"{one.path.name} ({_who(one) if one.listening else 'no listener'})" for one in others)
+    shown = (f"{one.path.name} ({_listener(one) if one.listening else 'no listener'})" for one in others)
     return Finding.ok(
         "other-sockets-found", f"sockets of other plugins: {listed(shown)}", f"scanned {facts.folder.path}"
     )
 
 
-def _who(socket: SocketFact) -> str:
+def _listener(socket: SocketFact) -> str:
     return socket.process or "a process of another PID namespace"

@@ -10,7 +10,7 @@ from numaplace.doctor.checks.registration import denied
 from numaplace.doctor.facts import CallFact, Facts, PathKind
 from numaplace.doctor.findings import Finding, Level
 
-_ANSWERS = {
+_FINDINGS_BY_CODE = {
     "RESOURCE_EXHAUSTED": (
         Level.WARNING,
         "rate-limited",
@@ -71,7 +71,7 @@ def _no_socket(facts: Facts) -> Finding:
 
 
 def _failed(method: str, call: CallFact) -> Finding:
-    level, code, summary, advice = _ANSWERS.get(call.code, _OTHER)
+    level, code, summary, advice = _FINDINGS_BY_CODE.get(call.code, _OTHER)
     return Finding(level, code, f"PodResources {method}: {summary}", f"{call.code}: {call.text}", advice)
 
 

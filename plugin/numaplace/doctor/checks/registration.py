@@ -80,9 +80,9 @@ def _socket(facts: Facts) -> Finding:
             "start the kubelet; in a container mount the directory, not the socket file, which goes stale "
             "when the kubelet restarts",
         )
-    who = f" ({socket.process})" if socket.process else ""
+    process = f" ({socket.process})" if socket.process else ""
     return Finding.ok(
-        "socket-listening", f"the kubelet listens for registrations{who}", f"connected to {socket.path}"
+        "socket-listening", f"the kubelet listens for registrations{process}", f"connected to {socket.path}"
     )
 
 

@@ -72,13 +72,13 @@ def _steering(facts: Facts) -> Iterator[Finding]:
         yield from too_large(facts.config.steering.requests, facts.pod_resources.capacity)
     seen = facts.daemon.steering if facts.daemon else None
     if seen is not None:
-        said = found is not None and found.level is Level.WARNING
-        if said:
-            seen = _but(seen, Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED)
-        yield from reported(_but(seen, *_OF_SETTINGS) if blocked else seen, facts.config)
+        is_reported = found is not None and found.level is Level.WARNING
+        if is_reported:
+            seen = _without_reasons(seen, Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED)
+        yield from reported(_without_reasons(seen, *_OF_SETTINGS) if blocked else seen, facts.config)
 
 
-def _but(seen: Steering, *reasons: Reason) -> Steering:
+def _without_reasons(seen: Steering, *reasons: Reason) -> Steering:
     """Drop reasons that were already reported."""
     return replace(
         seen, refusals=tuple(refusal for refusal in seen.refusals if refusal.reason not in reasons)
@@ -248,10 +248,10 @@ def reported(seen: Steering, config: Config) -> Iterator[Finding]:
             f"{REMEDIES[Reason.HELD_OFF].for_node}; if this recurs, {remedy}",
         )
         return
-    yield from _now(seen, config)
+    yield from _current_decision(seen, config)
 
 
-def _now(seen: Steering, config: Config) -> Iterator[Finding]:
+def _current_decision(seen: Steering, config: Config) -> Iterator[Finding]:
     details = [f"requests: {seen.requests_source}"] if seen.requests_source != "none" else []
     if seen.breaker.trips:
         details.append(f"the circuit breaker has opened {_times(seen.breaker.trips)}")
@@ -261,16 +261,16 @@ def _now(seen: Steering, config: Config) -> Iterator[Finding]:
         yield Finding.ok(
             "topology-withheld", f"the daemon withholds topology of free devices: {named}", detail
         )
-    passing = []
+    transient = []
     less = "nothing more is withheld" if seen.withheld else "nothing is withheld"
     for code, text in seen.reasons():
         if remedy_of(code).for_node:
             why = "; ".join((code, *details))
             yield Finding.warning(code, f"{less}: {text}", why, _advice(code, seen, config))
         else:
-            passing.append(text)
-    if passing:
-        yield Finding.ok("transient-reasons", f"{less} now: {'; '.join(passing)}", detail)
+            transient.append(text)
+    if transient:
+        yield Finding.ok("transient-reasons", f"{less} now: {'; '.join(transient)}", detail)
 
 
 def _advice(code: str, seen: Steering, config: Config) -> str:
