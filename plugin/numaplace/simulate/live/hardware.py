@@ -44,10 +44,10 @@ def node_section(node: LiveNode) -> Section:
 
 def _numa_nodes(node: LiveNode) -> Iterator[dict[str, Any]]:
     # Omit the hugepage sizes of which no NUMA node has any pages.
-    there = {name for sizes in node.view.machine_memory.values() for name, size in sizes.items() if size}
+    present = {name for sizes in node.view.machine_memory.values() for name, size in sizes.items() if size}
     for id_ in node.view.topology.nodes:
         amounts = {
-            name: size for name, size in node.view.machine_memory.get(id_, {}).items() if name in there
+            name: size for name, size in node.view.machine_memory.get(id_, {}).items() if name in present
         }
         sizes = {str(name): binary_text(size) if size else 0 for name, size in amounts.items()}
         yield {"id": id_, "cpus": ranges(node.view.topology.cpus.get(id_, ())), **sizes}

@@ -27,16 +27,16 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
         unknown = node.config is not None and node.config.nri.memory and not node.view.allocatable.memory
         yield _without_managers(node), (MANAGED, MEMORY_UNKNOWN) if unknown else (MANAGED,)
         return
-    shown = _shown(node)
+    inferred = _inferred(node)
     if not known:
         notes = [f"The kubelet's configuration is not known: {facts.problem or 'it was not found'}."]
-        theirs: dict[str, Any] = {}
+        from_daemon: dict[str, Any] = {}
         if facts.policy:
-            theirs = {"topologyManagerPolicy": facts.policy, "topologyManagerScope": facts.scope}
+            from_daemon = {"topologyManagerPolicy": facts.policy, "topologyManagerScope": facts.scope}
         else:
             notes.append("Set topologyManagerPolicy and topologyManagerScope here to the kubelet's values.")
         notes.append(SHOWN)
-        yield {**theirs, **shown}, tuple(notes)
+        yield {**from_daemon, **inferred}, tuple(notes)
         return
     policies = _of(known, POLICY_KEYS)
     settings = settings_of(known)
@@ -49,7 +49,7 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
         notes.append(f"The feature gate {gate} changes its decisions and is not simulated.")
     yield {**policies, **_of(known, RESERVATION_KEYS)}, tuple(notes)
     differs = "The node's reservations differ from that configuration: these are from the PodResources API."
-    yield {**policies, **shown}, (*notes, differs)
+    yield {**policies, **inferred}, (*notes, differs)
 
 
 def _option_gates(settings: KubeletSettings) -> dict[str, bool]:
@@ -74,7 +74,7 @@ def _of(document: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:
     return {key: document[key] for key in keys if document.get(key) not in (None, "", {}, [])}
 
 
-def _shown(node: LiveNode) -> dict[str, Any]:
+def _inferred(node: LiveNode) -> dict[str, Any]:
     """Infer the managers' settings from GetAllocatableResources.
 
     It reports CPUs and memory only if their managers are static.

@@ -111,12 +111,12 @@ def differences(node: LiveNode, simulated: Sequence[NodeUse]) -> Iterator[str]:
     for use in simulated:
         for resource in real.resources:
             usage = real.usage(resource, 1 << use.id)
-            for what, is_, is_here in (
+            for what, on_node, in_simulation in (
                 ("allocatable", usage.allocatable, use.allocatable),
                 ("allocated", usage.allocated + _unhealthy(real, resource, use.id), use.allocated),
             ):
-                if is_ != is_here.get(resource, 0):
-                    yield _difference(resource, use.id, what, is_, is_here.get(resource, 0))
+                if on_node != in_simulation.get(resource, 0):
+                    yield _difference(resource, use.id, what, on_node, in_simulation.get(resource, 0))
 
 
 def _unhealthy(real: Snapshot, resource: ResourceName, numa: int) -> int:
@@ -125,8 +125,8 @@ def _unhealthy(real: Snapshot, resource: ResourceName, numa: int) -> int:
     return sum(one.allocated and not one.healthy and bool(one.mask >> numa & 1) for one in states)
 
 
-def _difference(resource: ResourceName, numa: int, what: str, is_: int, is_here: int) -> str:
-    return f"{resource} of NUMA node {numa}: {is_} {what} on the node, {is_here} in the simulation"
+def _difference(resource: ResourceName, numa: int, what: str, on_node: int, in_simulation: int) -> str:
+    return f"{resource} of NUMA node {numa}: {on_node} {what} on the node, {in_simulation} in the simulation"
 
 
 def _steps(document: dict[str, Any]) -> str:

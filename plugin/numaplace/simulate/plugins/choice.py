@@ -29,11 +29,11 @@ MODELS: Mapping[Choice, Callable[[Pool, PreferredCall], Sequence[DeviceId]]] = {
 
 def vendors_of(machine: Machine) -> Vendors:
     found = {}
-    for name, there in machine.located.items():
-        if there.plugin is not None and there.plugin.choice in MODELS:
+    for name, resource in machine.located.items():
+        if resource.plugin is not None and resource.plugin.choice in MODELS:
             devices = {device.id: device for device in machine.devices[name]}
-            pool = Pool(devices, there, machine.links.get(name, {}))
-            found[name] = partial(MODELS[there.plugin.choice], pool)
+            pool = Pool(devices, resource, machine.links.get(name, {}))
+            found[name] = partial(MODELS[resource.plugin.choice], pool)
     return found
 
 
@@ -59,13 +59,13 @@ def without_numaplace(vendors: Vendors, seed: int | str | None) -> Answer:
 def baseline_text(located: LocatedResources) -> str:
     """Return a sentence that says which component chooses each resource's devices without numaplace."""
     parts = []
-    for name, there in located.items():
-        if there.plugin is None or there.plugin.choice is Choice.NONE:
+    for name, resource in located.items():
+        if resource.plugin is None or resource.plugin.choice is Choice.NONE:
             continue
-        if there.plugin.choice in MODELS:
-            parts.append(f"{there.plugin.maker}'s plugin chooses {name}")
+        if resource.plugin.choice in MODELS:
+            parts.append(f"{resource.plugin.maker}'s plugin chooses {name}")
         else:
-            parts.append(f"{name} is random here, because {there.plugin.title} is not modelled")
+            parts.append(f"{name} is random here, because {resource.plugin.title} is not modelled")
     if len(parts) < len(located):
         parts.append(f"the kubelet takes {'other ' if parts else ''}devices at random")
     return f"Without numaplace, {', and '.join(parts)}." if parts else ""

@@ -70,14 +70,14 @@ def _best_set(scores: tuple[tuple[int, ...], ...], required: frozenset[int], siz
         # The real plugin can also take the padded set, and then crashes.
         return chosen[-1] < gpus and required.issubset(chosen)
 
-    def divisions(rest: _Set) -> Iterator[tuple[_Set, ...]]:
-        if not rest:
+    def divisions(remaining: _Set) -> Iterator[tuple[_Set, ...]]:
+        if not remaining:
             yield ()
-        for mates in combinations(rest[1:], size - 1):
+        for partners in combinations(remaining[1:], size - 1):
             # One set has all of the padding.
-            if sum(mate >= gpus for mate in mates) in (0, padding):
-                others = tuple(one for one in rest[1:] if one not in mates)
-                yield from (((rest[0], *mates), *more) for more in divisions(others))
+            if sum(one >= gpus for one in partners) in (0, padding):
+                others = tuple(one for one in remaining[1:] if one not in partners)
+                yield from (((remaining[0], *partners), *more) for more in divisions(others))
 
     usable = (sets for sets in divisions(tuple(range(gpus + padding))) if any(map(fits, sets)))
     best = max(usable, key=lambda sets: sum(map(score, sets)), default=())

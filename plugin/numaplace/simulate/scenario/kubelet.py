@@ -153,9 +153,9 @@ def _check(document: Mapping[str, Any], keys: Keys, flagged: Mapping[str, str], 
     # Without a version, check only the managers' gates. An older kubelet may not have locked the others yet.
     locked = (gate for gate in locked_gates(document, minor=minor) if minor or "ManagerPolicy" in gate.key)
     for refusal in (*refusals(document, minor=minor), *locked):
-        top, _, rest = refusal.key.partition(".")
+        top, _, subkey = refusal.key.partition(".")
         name, _, number = top.rstrip("]").partition("[")
-        where = nearest(keys.section, name, int(number) if number else rest).where
+        where = nearest(keys.section, name, int(number) if number else subkey).where
         place = (
             f"{flagged[name]} ({refusal.key})" if name in flagged else f"{where}: {keys.path(refusal.key)}"
         )

@@ -141,9 +141,9 @@ def _cpu_options(given: Mapping[str, str], machine: Machine) -> Iterator[tuple[s
 
 
 def _missing(weights: Weights, machine: Machine) -> Iterator[tuple[str, str]]:
-    there = {CPU, *machine.devices, *(type_ for node in machine.numa_nodes for type_ in node.sizes)}
+    present = {CPU, *machine.devices, *(type_ for node in machine.numa_nodes for type_ in node.sizes)}
     for name, weight in weights.entries:
-        if weight and name not in there:
+        if weight and name not in present:
             yield f"{name}={weight}", "the node has no such resource"
 
 

@@ -180,8 +180,8 @@ def _read_containers(keys: Keys, list_name: str, *, stored: bool) -> Iterator[Co
 def _read_amounts(keys: Keys) -> tuple[dict[ResourceName, int], dict[ResourceName, int]]:
     """Return the requests and the limits. In the short form, one amount is both."""
     explicit = [name for name in ("requests", "limits") if name in keys.section.entries]
-    asked, limited = keys.mapping("requests"), keys.mapping("limits")
-    requests = {} if asked is None else read_amounts(asked, of_pod=True)
+    requested, limited = keys.mapping("requests"), keys.mapping("limits")
+    requests = {} if requested is None else read_amounts(requested, of_pod=True)
     limits = {} if limited is None else read_amounts(limited, of_pod=True)
     short = read_amounts(keys, of_pod=True)
     if not explicit:

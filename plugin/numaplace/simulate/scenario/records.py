@@ -68,17 +68,21 @@ class Machine:
         return {name: self._locate(name) for name in self.devices}
 
     def _locate(self, resource: ResourceName) -> Located:
-        there = locate(resource, self.devices[resource])
+        located = locate(resource, self.devices[resource])
         if resource in self.plugins:
-            there = replace(there, plugin=self.plugins[resource])
-        if there.plugin is not None and there.plugin.choice is Choice.ADDRESSES:
-            there = replace(there, hives=_hives(there.masks, self.links.get(resource, {})))
+            located = replace(located, plugin=self.plugins[resource])
+        if located.plugin is not None and located.plugin.choice is Choice.ADDRESSES:
+            located = replace(located, hives=_hives(located.masks, self.links.get(resource, {})))
         # A scenario's ids may be invented, such as gpu-0-3, and then do not show what a device is. Under a
         # vendor's usual resource name, assume whole cards.
-        has_usual_name = there.plugin is not None and resource in there.plugin.own_resources[:1]
-        if has_usual_name and there.stated_unit is None and there.sharing.unit in (Unit.WHOLE, Unit.UNKNOWN):
-            return replace(there, stated_unit=Unit.WHOLE)
-        return there
+        has_usual_name = located.plugin is not None and resource in located.plugin.own_resources[:1]
+        if (
+            has_usual_name
+            and located.stated_unit is None
+            and located.sharing.unit in (Unit.WHOLE, Unit.UNKNOWN)
+        ):
+            return replace(located, stated_unit=Unit.WHOLE)
+        return located
 
     @property
     def ids(self) -> tuple[int, ...]:

@@ -213,18 +213,18 @@ def _decision(
     selection = decision.result.selection
     offers = {resource: hints for provider in decision.hints for resource, hints in provider.items()}
     indifferent = tuple(resource for resource, hints in offers.items() if hints is None)
-    cared = {resource: hints for resource, hints in offers.items() if hints is not None}
+    hinted = {resource: hints for resource, hints in offers.items() if hints is not None}
     needs = _needs(pod, decision.container)
     merged = {} if selection is None else {hint.mask or 0: hint for hint in selection.candidates}
     masks = {1 << node.id for node in use} | merged.keys()
-    masks |= {hint.mask for hints in cared.values() for hint in hints if hint.mask}
+    masks |= {hint.mask for hints in hinted.values() for hint in hints if hint.mask}
     by_mask = {
         resource: {hint.mask: hint for hint in reversed(hints) if hint.mask}
-        for resource, hints in cared.items()
+        for resource, hints in hinted.items()
     }
 
     def view(mask: int) -> MaskView:
-        vetoes = tuple(resource for resource in cared if mask not in by_mask[resource])
+        vetoes = tuple(resource for resource in hinted if mask not in by_mask[resource])
         candidate = merged.get(mask)
         chosen = selection is not None and candidate is selection.chosen
         lost_by = None
@@ -238,7 +238,7 @@ def _decision(
             merged=candidate,
             chosen=chosen,
             lost_by=lost_by,
-            withheld=frozenset(name for name, hidden in withheld.items() if name in cared and hidden & mask),
+            withheld=frozenset(name for name, hidden in withheld.items() if name in hinted and hidden & mask),
         )
 
     return DecisionView(

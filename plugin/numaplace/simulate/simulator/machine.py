@@ -64,9 +64,9 @@ def node_fit(settings: ScenarioKubelet, machine: Machine) -> NodeFit:
     """Return the node's allocatable resources and its limit of pods."""
     reservation = reserved_memory_bytes(settings, machine)
     reservation[CPU] = settings.reservation.millicores
-    there = capacity(machine)
-    most = settings.pods_per_core * there.get(CPU, 0) // 1000 or settings.max_pods
-    return NodeFit(allocatable_amounts(there, reservation), min(most, settings.max_pods))
+    total = capacity(machine)
+    most = settings.pods_per_core * total.get(CPU, 0) // 1000 or settings.max_pods
+    return NodeFit(allocatable_amounts(total, reservation), min(most, settings.max_pods))
 
 
 def reserved_memory_bytes(settings: ScenarioKubelet, machine: Machine) -> dict[ResourceName, int]:

@@ -75,13 +75,13 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
     """Return numaplace's own managers. Raises ``ScenarioError`` if the kubelet's are enabled too."""
     settings, machine, placement = scenario.kubelet, scenario.machine, scenario.placement
     place = f"{scenario.enforcement_place}: placement.enforcement"
-    theirs = {
+    enabled = {
         "topologyManagerPolicy": settings.policy is not PolicyName.NONE,
         "cpuManagerPolicy": settings.cpu_policy != "none",
         "memoryManagerPolicy": settings.memory_policy != "None",
     }
-    if any(theirs.values()):
-        names = ", ".join(name for name, given in theirs.items() if given)
+    if any(enabled.values()):
+        names = ", ".join(name for name, given in enabled.items() if given)
         raise ScenarioError((f"{place}: nri is for kubelets that pin and align nothing: remove {names}",))
     try:
         allocator = allocator_for(
@@ -115,10 +115,10 @@ def _check_reserved(reserved: Mapping[int, Mapping[ResourceName, int]], machine:
     for node in machine.numa_nodes:
         in_hugepages = sum(size for type_, size in node.sizes.items() if type_ != MEMORY)
         for type_, kept in reserved[node.id].items():
-            there = node.sizes.get(type_, 0) - (in_hugepages if type_ == MEMORY else 0)
-            if kept > there:
+            size_bytes = node.sizes.get(type_, 0) - (in_hugepages if type_ == MEMORY else 0)
+            if kept > size_bytes:
                 raise InputError(
-                    f"reservedMemory of NUMA node {node.id}: {type_}: the node has {there} bytes"
+                    f"reservedMemory of NUMA node {node.id}: {type_}: the node has {size_bytes} bytes"
                 )
 
 
