@@ -33,15 +33,15 @@ complete -o filenames -F _numaplace numaplace"""
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "completion",
         "Prints a script that completes numaplace's commands and options in a shell.",
         epilog="example: numaplace completion bash >/etc/bash_completion.d/numaplace\n"
         "zsh:  numaplace completion zsh >~/.numaplace.zsh, and in ~/.zshrc: source ~/.numaplace.zsh\n"
         "fish: numaplace completion fish >~/.config/fish/completions/numaplace.fish",
     )
-    made.add_argument("shell", metavar="SHELL", choices=SCRIPTS, help=", ".join(SCRIPTS))
-    return made
+    command.add_argument("shell", metavar="SHELL", choices=SCRIPTS, help=", ".join(SCRIPTS))
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

@@ -44,8 +44,8 @@ def harmless(text: str, *, colour: bool = False) -> str:
 class Console:
     """``out`` for data, ``err`` for messages, and the environment."""
 
-    out: TextIO = field(default_factory=lambda: sys.stdout or _nowhere())
-    err: TextIO = field(default_factory=lambda: sys.stderr or _nowhere())
+    out: TextIO = field(default_factory=lambda: sys.stdout or _null_stream())
+    err: TextIO = field(default_factory=lambda: sys.stderr or _null_stream())
     env: Mapping[str, str] = field(default_factory=lambda: os.environ)
 
     @property
@@ -73,11 +73,11 @@ class Console:
 
     def say(self, text: str) -> None:
         """Print the text. Raises ``OutputError`` if that fails, for example on a full disk."""
-        with _told():
+        with _reporting_write_errors():
             print(harmless(text, colour=self.colour), file=self.out)
 
     def flush(self) -> None:
-        with _told():
+        with _reporting_write_errors():
             self.out.flush()
 
     def warn(self, text: str) -> None:
@@ -86,7 +86,7 @@ class Console:
     def clear(self) -> None:
         """Clear the screen, if the output is a terminal."""
         if self.out.isatty():
-            with _told():
+            with _reporting_write_errors():
                 self.out.write("\x1b[H\x1b[2J")
 
     def say_result(self, document: Mapping[str, Any], output: str) -> None:
@@ -113,7 +113,7 @@ class OutputError(NumaplaceError):
 
 
 @contextmanager
-def _told() -> Iterator[None]:
+def _reporting_write_errors() -> Iterator[None]:
     try:
         yield
     except BrokenPipeError:
@@ -122,7 +122,7 @@ def _told() -> Iterator[None]:
         raise OutputError(f"cannot write the output: {error.strerror}") from error
 
 
-def _nowhere() -> TextIO:
+def _null_stream() -> TextIO:
     """Return a substitute for a stream that the caller has closed (``>&-``)."""
     return open(os.devnull, "w", encoding="utf-8")
 

@@ -19,7 +19,7 @@ from numaplace.cli.console import Console, OutputError
 from numaplace.cli.output.table import tables_fit
 from numaplace.util.errors import NO_PEER_ANSWERS, ConfigError, InputError, PeerError
 
-DONE, NOT_SO, BAD_INPUT, NO_PEERS, INTERRUPTED, PIPE_CLOSED = 0, 1, 2, 3, 130, 141
+DONE, FAILED, BAD_INPUT, NO_PEERS, INTERRUPTED, PIPE_CLOSED = 0, 1, 2, 3, 130, 141
 
 
 class CommandModule(Protocol):
@@ -106,7 +106,7 @@ def main(
     except InputError as error:
         return _fail(console, error, BAD_INPUT)
     except PeerError as error:
-        return _fail(console, error, NO_PEERS if error.code == NO_PEER_ANSWERS else NOT_SO)
+        return _fail(console, error, NO_PEERS if error.code == NO_PEER_ANSWERS else FAILED)
     except KeyboardInterrupt:
         return INTERRUPTED
     except BrokenPipeError:
@@ -114,7 +114,7 @@ def main(
         return PIPE_CLOSED
     except OutputError as error:
         _close_quietly(console)
-        return _fail(console, error, NOT_SO)
+        return _fail(console, error, FAILED)
     return code
 
 

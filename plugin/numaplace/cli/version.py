@@ -11,9 +11,9 @@ from numaplace.cli.console import Console, add_output_option, command_parser
 
 
 def parser() -> ArgumentParser:
-    made = command_parser("version", "Prints the version.", epilog="example: numaplace version -o json")
-    add_output_option(made)
-    return made
+    command = command_parser("version", "Prints the version.", epilog="example: numaplace version -o json")
+    add_output_option(command)
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

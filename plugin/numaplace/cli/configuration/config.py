@@ -29,8 +29,8 @@ _VENDORS = "listed by the vendor plugin"
 
 
 def parser() -> ArgumentParser:
-    made = ArgumentParser(prog="numaplace config", description="Checks and converts configuration files.")
-    actions = made.add_subparsers(dest="action", required=True, metavar="ACTION")
+    command = ArgumentParser(prog="numaplace config", description="Checks and converts configuration files.")
+    actions = command.add_subparsers(dest="action", required=True, metavar="ACTION")
     check = actions.add_parser(
         "check",
         help="check a file and show the effective settings",
@@ -60,7 +60,7 @@ def parser() -> ArgumentParser:
     )
     convert.add_options(converting)
     add_output_option(converting, people="yaml")
-    return made
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

@@ -165,14 +165,14 @@ def _lines(stream: Iterable[str], *, where: str) -> Iterator[tuple[str, str | by
             return
         if not line.strip():
             continue
-        name, _, rest = line.strip().partition(" ")
-        if not rest.strip().startswith(("http://", "{", "!")):
+        name, _, source = line.strip().partition(" ")
+        if not source.strip().startswith(("http://", "{", "!")):
             raise InputError(
                 f"{where}: line {number}: expected a node name, a space, and then a URL such as "
                 "http://10.1.2.3:9477, the output of numaplace state, or ! and an error message"
             )
-        rest = rest.strip()
-        yield name, _compressed(rest.encode()) if rest.startswith("{") else rest
+        source = source.strip()
+        yield name, _compressed(source.encode()) if source.startswith("{") else source
 
 
 def problems_text(nodes: Iterable[FleetNode]) -> str:

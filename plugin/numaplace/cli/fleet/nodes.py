@@ -16,14 +16,14 @@ from numaplace.core.topology_manager.options import PolicyName
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "nodes",
         "Shows each node's free resources, the largest request that fits one NUMA node, the strategy\n"
         "and the inactive features. kubectl numaplace nodes shows all nodes of a cluster.",
         epilog="example: numaplace nodes",
     )
-    add_fleet_options(made)
-    return made
+    add_fleet_options(command)
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

@@ -72,7 +72,7 @@ class Case:
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "report",
         "Shows the running containers whose devices, CPUs and memory are on more NUMA nodes than\n"
         "they need, the age of their pods, and the pods to evict before such a container could be\n"
@@ -81,8 +81,8 @@ def parser() -> ArgumentParser:
         "the totals: GPUs with a near NIC, empty nodes, and split containers.",
         epilog="example: numaplace report",
     )
-    add_fleet_options(made)
-    return made
+    add_fleet_options(command)
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

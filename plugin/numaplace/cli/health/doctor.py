@@ -28,7 +28,7 @@ MAX_OBJECTS_BYTES = 8 << 20
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "doctor",
         "Checks this node: sockets, permissions, the kubelet's configuration, NUMA nodes, devices,\n"
         "other plugins and the running daemon. Each finding shows its evidence and a remedy.\n"
@@ -37,26 +37,26 @@ def parser() -> ArgumentParser:
         "exit codes: 0 no problem (warnings and unknowns may be shown), 1 a problem, 2 bad input\n"
         "example: numaplace doctor --config /etc/numaplace/config.yaml",
     )
-    add_config_option(made)
-    add_kubelet_option(made)
-    made.add_argument(
+    add_config_option(command)
+    add_kubelet_option(command)
+    command.add_argument(
         "--kubelet-config-dir",
         metavar="DIR",
         type=Path,
         help="the kubelet's drop-in directory (default: from its command line)",
     )
-    made.add_argument(
+    command.add_argument(
         "--cluster-objects",
         action="store_true",
         help="also check the objects that kubectl numaplace doctor writes to standard input",
     )
-    made.add_argument("--verbose", action="store_true", help="also show the findings that are ok")
-    add_output_option(made)
-    return made
+    command.add_argument("--verbose", action="store_true", help="also show the findings that are ok")
+    add_output_option(command)
+    return command
 
 
-def add_kubelet_option(made: ArgumentParser | _ArgumentGroup) -> None:
-    made.add_argument(
+def add_kubelet_option(command: ArgumentParser | _ArgumentGroup) -> None:
+    command.add_argument(
         "--kubelet-config",
         metavar="FILE",
         type=Path,

@@ -37,15 +37,15 @@ _SCHEMES = ("unix:", "fake:")
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "inspect",
         "Draws the NUMA nodes with their devices, exclusive CPUs and pods. Then shows each resource's\n"
         "amounts and score by NUMA node, the largest request that fits one, and each container's\n"
         "allocation. Reads the kubelet's PodResources API: run it as root, or in the daemon's pod.",
         epilog="example: numaplace inspect -o json | jq '.resources[] | {name, largestSingleNodeFit}'",
     )
-    add_node_options(made)
-    made.add_argument(
+    add_node_options(command)
+    command.add_argument(
         "--watch",
         metavar="SECONDS",
         nargs="?",
@@ -53,27 +53,27 @@ def parser() -> ArgumentParser:
         const=WATCH_SECONDS,
         help="refresh every SECONDS (default: %(const)g) and print changes, until Ctrl-C",
     )
-    add_output_option(made)
-    return made
+    add_output_option(command)
+    return command
 
 
-def add_node_options(made: ArgumentParser | _ArgumentGroup) -> None:
+def add_node_options(command: ArgumentParser | _ArgumentGroup) -> None:
     """Add the options that locate the kubelet, ``/sys`` and the daemon."""
     default = Config()
-    add_config_option(made)
-    made.add_argument(
+    add_config_option(command)
+    command.add_argument(
         "--socket",
         metavar="PATH",
         help="the kubelet's PodResources socket, or fake:DIR with recorded responses (default: "
         f"kubelet.podResourcesSocket, {default.kubelet.pod_resources_socket})",
     )
-    made.add_argument(
+    command.add_argument(
         "--sysfs",
         metavar="DIR",
         type=Path,
         help=f"where the host's /sys is mounted (default: host.sysfs, {default.host.sysfs})",
     )
-    made.add_argument(
+    command.add_argument(
         "--daemon",
         metavar="URL",
         help="the daemon's URL, for withheld topology and pinned CPUs, or none (default: http.address on "
@@ -181,10 +181,10 @@ def _socket_address(text: str) -> str:
     address = text if text.startswith(_SCHEMES) else f"unix:{text}"
     path = Path(address.partition(":")[2])
     try:
-        there = path.exists()
+        exists = path.exists()
     except OSError as error:
         raise InputError(f"--socket {text}: {error.strerror}") from error
-    if not there:
+    if not exists:
         raise InputError(
             f"--socket {text}: does not exist. Run this on a Kubernetes node (as root) or in the "
             "daemon's pod, or name the kubelet's PodResources socket with --socket"

@@ -16,14 +16,14 @@ TIMEOUT_SECONDS = 5.0
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "state",
         "Prints the state of this machine's daemon as one line of JSON. The commands nodes, fit and\n"
         "report read it with --daemons.",
         epilog="example: numaplace state >worker-1.json",
     )
-    add_config_option(made)
-    return made
+    add_config_option(command)
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

@@ -24,7 +24,7 @@ from numaplace.util.errors import InputError
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "topology",
         "Shows the PCIe distance between GPUs and NICs, with the levels of `nvidia-smi topo -m`:\n"
         "PIX (one PCIe switch), PXB (one root port), PHB (one host bridge), NODE (one NUMA node),\n"
@@ -33,18 +33,18 @@ def parser() -> ArgumentParser:
         "and network card of this machine. Needs no root.",
         epilog="example: numaplace topology -o json | jq '.devices[] | {name, ids, levels}'",
     )
-    add_config_option(made)
-    made.add_argument(
+    add_config_option(command)
+    command.add_argument(
         "--sysfs", metavar="DIR", type=Path, help="where the host's /sys is mounted (default: host.sysfs)"
     )
-    made.add_argument(
+    command.add_argument(
         "--daemon",
         metavar="URL",
         help="the daemon's URL, or none to scan this machine (default: http.address on this "
         "machine; none with --sysfs)",
     )
-    add_output_option(made)
-    return made
+    add_output_option(command)
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

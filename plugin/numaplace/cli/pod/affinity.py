@@ -35,7 +35,7 @@ _CONTROLLERS_LABELS = {"Notebook": {INDEX_LABEL: "0"}, "RayService": {RAY_SERVE_
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "affinity",
         "Prints a preferred node affinity for each workload with devices in FILE. Add it to the pod's spec,\n"
         "and the scheduler prefers nodes that can align the pod. The chart's goal adds it by itself,\n"
@@ -44,14 +44,14 @@ def parser() -> ArgumentParser:
         "example: numaplace affinity -f job.yaml --goal spread\n"
         "see also: docs/scheduler.md",
     )
-    made.add_argument(
+    command.add_argument(
         "-f", "--filename", metavar="FILE", type=Path, required=True, help="manifests; - is standard input"
     )
-    made.add_argument(
+    command.add_argument(
         "--goal", choices=("pack", "spread"), default="pack", help="the chart's goal (default: pack)"
     )
-    add_output_option(made, people="text")
-    return made
+    add_output_option(command, people="text")
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

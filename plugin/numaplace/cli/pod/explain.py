@@ -28,7 +28,7 @@ _POD_NAME = re.compile(r"(pods?/)?[a-z0-9][-a-z0-9]*")
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "explain",
         "Shows why a pod is admitted or rejected: the container, the resources, the blocking pods, and\n"
         "the smallest changes that would help. With FILE, runs a scenario up to one pod and also shows\n"
@@ -36,7 +36,7 @@ def parser() -> ArgumentParser:
         epilog="exit codes: 0 success, 1 no node would admit a new pod of -f, 2 bad input\n"
         "example: numaplace explain docs/examples/scenario.yaml --pod infer",
     )
-    source = made.add_mutually_exclusive_group(required=True)
+    source = command.add_mutually_exclusive_group(required=True)
     source.add_argument("file", metavar="FILE", nargs="?", type=Path, help="the scenario, YAML or JSON")
     source.add_argument(
         "-f",
@@ -46,10 +46,10 @@ def parser() -> ArgumentParser:
         help="pods or workloads, as for kubectl apply or from kubectl get; - is standard input, after a line "
         "--- if --daemons reads it too",
     )
-    made.add_argument("--pod", metavar="NAME", help="the scenario's pod (default: the last one created)")
-    made.add_argument("-n", "--namespace", metavar="NAME", help="with -f: for objects without a namespace")
-    add_fleet_options(made)
-    return made
+    command.add_argument("--pod", metavar="NAME", help="the scenario's pod (default: the last one created)")
+    command.add_argument("-n", "--namespace", metavar="NAME", help="with -f: for objects without a namespace")
+    add_fleet_options(command)
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:
@@ -87,8 +87,10 @@ def _live(arguments: Namespace, console: Console) -> int:
         console.warn(f"numaplace: {note}")
     nodes = read_fleet(arguments, console) if fleet is None else fleet
     records: dict[str, RejectedPod] = {}
-    if arguments.daemons is None and (page := asyncio.run(local_daemon(arguments, console).read(Rejections))):
-        records = {record.uid: record for record in page.pods}
+    if arguments.daemons is None and (
+        rejections := asyncio.run(local_daemon(arguments, console).read(Rejections))
+    ):
+        records = {record.uid: record for record in rejections.pods}
     with closing(Progress(console, len(nodes))) as progress:
         found = explain_live(manifests.workloads, nodes, records, advance=progress.advance)
     if arguments.output != "table":

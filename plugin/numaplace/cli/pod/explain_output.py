@@ -46,8 +46,8 @@ def as_document(explanation: Explanation) -> dict[str, Any]:
         "policy": str(explanation.policy),
         "scope": str(explanation.scope),
         "enforcement": str(explanation.enforcement),
-        "strategy": str(_strategist(explanation).strategy),
-        "weights": _strategist(explanation).weights.text,
+        "strategy": str(_strategy_options(explanation).strategy),
+        "weights": _strategy_options(explanation).weights.text,
         "cause": cause_document(explanation.cause),
         "heldByEndedInitContainers": [
             {"pod": one.pod, "container": one.container, "cpus": ranges(one.cpus)}
@@ -62,7 +62,7 @@ def as_document(explanation: Explanation) -> dict[str, Any]:
     }
 
 
-def _strategist(explanation: Explanation) -> PolicyOptions:
+def _strategy_options(explanation: Explanation) -> PolicyOptions:
     """Return the options that hold the strategy: the Topology Manager's or the plugin's."""
     return explanation.plugin or explanation.options
 
@@ -178,7 +178,7 @@ def _steering_text(steered: Steered) -> str:
 
 
 def _placement_texts(explanation: Explanation, *, colour: bool) -> Iterator[str]:
-    weights = _strategist(explanation).weights
+    weights = _strategy_options(explanation).weights
     for container in explanation.created.containers:
         for resource, placement in container.placements.items():
             lines = [
@@ -197,11 +197,11 @@ def _placement_texts(explanation: Explanation, *, colour: bool) -> Iterator[str]
 
 
 def _heading(explanation: Explanation, *, colour: bool) -> str:
-    options = _strategist(explanation)
-    who = "numaplace" if explanation.enforcement is Enforcement.NRI else "Topology Manager"
-    settings = [f"{who} {explanation.policy}", f"scope {explanation.scope}"]
+    options = _strategy_options(explanation)
+    subject = "numaplace" if explanation.enforcement is Enforcement.NRI else "Topology Manager"
+    settings = [f"{subject} {explanation.policy}", f"scope {explanation.scope}"]
     if options.strategy is not Strategy.NONE:
-        by = " in the plugin" if explanation.plugin and who != "numaplace" else ""
+        by = " in the plugin" if explanation.plugin and subject != "numaplace" else ""
         settings.append(f"strategy {options.strategy}{by}")
         if options.weights.text:
             settings.append(f"weights {options.weights.text}")
@@ -213,9 +213,9 @@ def _heading(explanation: Explanation, *, colour: bool) -> str:
 
 
 def _decision_text(explanation: Explanation, decision: DecisionView, *, colour: bool) -> str:
-    who = f"Container {decision.container}" if decision.container else "All containers together"
-    asked = request_text({**decision.needs, **decision.unheard}.items())
-    lines = [f"{who}: {asked or 'no request that depends on NUMA nodes'}"]
+    subject = f"Container {decision.container}" if decision.container else "All containers together"
+    requested = request_text({**decision.needs, **decision.unheard}.items())
+    lines = [f"{subject}: {requested or 'no request that depends on NUMA nodes'}"]
     if decision.unheard:
         names = ", ".join(decision.unheard)
         lines.append(

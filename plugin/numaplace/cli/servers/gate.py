@@ -46,14 +46,14 @@ def _address(text: str) -> tuple[str, int]:
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "gate",
         "Runs the binding gate: a webhook that announces each pod to its node's daemon before it is bound.\n"
         "Before Kubernetes 1.36, it also adds the marker and the node affinity to new pods.",
         epilog="The chart runs it with gate.enabled. Reference: docs/gate.md\n\n"
         "example: numaplace gate --namespace numaplace --daemon-selector app=numaplace --tls-dir /tls",
     )
-    add = made.add_argument
+    add = command.add_argument
     add(
         "--namespace",
         type=_NAME,
@@ -77,7 +77,7 @@ def parser() -> ArgumentParser:
     )
     for flag, default, text in (("--listen", ":10250", "webhook"), ("--metrics-listen", ":9402", "metrics")):
         add(flag, type=_address, default=default, metavar="ADDRESS", help=f"{text} (default: {default})")
-    tls = made.add_mutually_exclusive_group(required=True)
+    tls = command.add_mutually_exclusive_group(required=True)
     tls.add_argument(
         "--tls-dir", type=Path, metavar="DIR", help="read tls.crt and tls.key from this directory"
     )
@@ -116,7 +116,7 @@ def parser() -> ArgumentParser:
     )
     add("--token-file", type=Path, metavar="FILE", help="on the host network: a token for the daemons")
     add("--nominate", action="store_true", help="nominate a node that fits for a denied pod (experimental)")
-    return made
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

@@ -23,13 +23,13 @@ STARTED_SECONDS = 2.0
 
 def parser() -> ArgumentParser:
     """Return the command's parser; the flags' destinations are the settings' key paths."""
-    made = command_parser(
+    command = command_parser(
         "run",
         "Runs the device plugin of this node. SIGHUP reloads the configuration, SIGTERM stops.",
         epilog="precedence: flag, environment variable, file. Reference: docs/configuration.md\n\n"
         "example: numaplace run --config /etc/numaplace/config.yaml --strategy least-allocated",
     )
-    made.add_argument(
+    command.add_argument(
         "--config", metavar="FILE", help=f"configuration file; also {CONFIG_FILE_ENV} (default: none)"
     )
     for setting in settings():
@@ -40,14 +40,14 @@ def parser() -> ArgumentParser:
         )
         help_text = text.replace("%", "%%")
         if setting.is_bool:
-            made.add_argument(
+            command.add_argument(
                 setting.flag, dest=setting.key, nargs="?", const="true", metavar="BOOL", help=help_text
             )
         else:
-            made.add_argument(setting.flag, dest=setting.key, metavar="VALUE", help=help_text)
+            command.add_argument(setting.flag, dest=setting.key, metavar="VALUE", help=help_text)
     for flag in DEPRECATED_FLAGS:
-        made.add_argument(flag, dest=flag, nargs="?", const="true", help=SUPPRESS)
-    return made
+        command.add_argument(flag, dest=flag, nargs="?", const="true", help=SUPPRESS)
+    return command
 
 
 def config_loader(arguments: Namespace, env: Mapping[str, str]) -> Callable[[], Loaded]:

@@ -12,18 +12,18 @@ from numaplace.cli.output.table import WIDTH, tables_fit
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "demo",
         "Starts a simulated NUMA node (a kubelet emulator on real gRPC sockets in a temporary\n"
         "directory) and the real daemon against it, admits a few pods, and draws where they land\n"
         "with the kubelet alone, packed and spread. Needs no cluster and no root.",
         epilog="example: numaplace demo --verbose",
     )
-    made.add_argument(
+    command.add_argument(
         "--verbose", action="store_true", help="also show the reason for each choice, and two more settings"
     )
-    add_output_option(made)
-    return made
+    add_output_option(command)
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

@@ -50,7 +50,7 @@ MORE = "--verbose adds the tables of all settings."
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "simulate",
         "Runs a scenario file (a machine, a kubelet configuration, and pods to create and delete) on\n"
         "a reimplementation of the kubelet's managers. Shows each pod's NUMA nodes, CPUs, memory and\n"
@@ -62,27 +62,27 @@ def parser() -> ArgumentParser:
         "example: numaplace simulate --from-node >node.yaml\n"
         "example: numaplace simulate --from-topology docs/examples/nvidia-smi-topo.txt --compare",
     )
-    made.add_argument("file", metavar="FILE", nargs="?", type=Path, help="the scenario, YAML or JSON")
-    made.add_argument(
+    command.add_argument("file", metavar="FILE", nargs="?", type=Path, help="the scenario, YAML or JSON")
+    command.add_argument(
         "--compare",
         action="store_true",
         help="run it under several settings (without numaplace, each goal, the file's own, NRI) and "
         "compare the placements; if no step creates a pod, replay the running pods",
     )
-    made.add_argument(
+    command.add_argument(
         "--runs",
         metavar="N",
         type=int,
         help="run it N times with different random choices, and show the frequency of each outcome; with "
         f"--compare, applies without numaplace (default there: {COMPARED_RUNS}, or fewer)",
     )
-    made.add_argument(
+    command.add_argument(
         "--seed",
         metavar="N",
         type=int,
         help="seed for the random choices of one run, or of the first of --runs",
     )
-    made.add_argument(
+    command.add_argument(
         "--from-topology",
         metavar="FILE",
         type=Path,
@@ -90,13 +90,13 @@ def parser() -> ArgumentParser:
         "--showtopo or lstopo --of xml, or an NCCL topology file; - is standard input. With --compare, run "
         "it and show the gain",
     )
-    made.add_argument(
+    command.add_argument(
         "--verbose",
         action="store_true",
         help="with --from-topology --compare, also show all settings' tables",
     )
-    add_output_option(made)
-    node = made.add_argument_group("a scenario of this node")
+    add_output_option(command)
+    node = command.add_argument_group("a scenario of this node")
     node.add_argument(
         "--from-node",
         action="store_true",
@@ -105,7 +105,7 @@ def parser() -> ArgumentParser:
     )
     add_node_options(node)
     add_kubelet_option(node)
-    return made
+    return command
 
 
 CHANCE = (
@@ -188,22 +188,22 @@ def _from_topology(arguments: Namespace, console: Console) -> int:
         )
     if not arguments.compare and (arguments.runs is not None or arguments.seed is not None):
         raise InputError("--from-topology: --runs and --seed need --compare")
-    made = scenario_of(read_hardware(arguments.from_topology), source=str(arguments.from_topology))
+    generated = scenario_of(read_hardware(arguments.from_topology), source=str(arguments.from_topology))
     if arguments.compare:
-        _show_gain(made, arguments, console)
+        _show_gain(generated, arguments, console)
     elif arguments.output == "table":
-        console.say(made.text().rstrip("\n"))
+        console.say(generated.text().rstrip("\n"))
         return 0
     else:
-        console.say_file(made.document, arguments.output)
+        console.say_file(generated.document, arguments.output)
     console.flush()
-    for note in made.parsed.notes:
+    for note in generated.parsed.notes:
         console.warn(filled(f"note: {note}", indent="  "))
     return 0
 
 
-def _show_gain(made: TopologyScenario, arguments: Namespace, console: Console) -> None:
-    scenario, needed = made.parsed, settings_of(made.goal)
+def _show_gain(generated: TopologyScenario, arguments: Namespace, console: Console) -> None:
+    scenario, needed = generated.parsed, settings_of(generated.goal)
     is_brief = arguments.output == "table" and not arguments.verbose
     found = _run_settings(
         scenario, needed if is_brief else _settings(scenario, arguments), arguments, console
@@ -211,9 +211,11 @@ def _show_gain(made: TopologyScenario, arguments: Namespace, console: Console) -
     if problems := [problem for one in found if one.setting in needed[:2] for problem in one.problems]:
         raise ScenarioError(tuple(dict.fromkeys(problems)))
     without_nics = (
-        _run_settings(made.without_nics, needed[:2], arguments, console) if made.without_nics else ()
+        _run_settings(generated.without_nics, needed[:2], arguments, console)
+        if generated.without_nics
+        else ()
     )
-    gain = tuple(gain_sentences(found, scenario.machine, without_nics=without_nics, goal=made.goal))
+    gain = tuple(gain_sentences(found, scenario.machine, without_nics=without_nics, goal=generated.goal))
     if arguments.output != "table":
         document = comparison_document(found, seed=arguments.seed or 0, now=None)
         notes = (*scenario.notes, *(" ".join(sentence.split()) for sentence in gain))
@@ -221,8 +223,8 @@ def _show_gain(made: TopologyScenario, arguments: Namespace, console: Console) -
         return
     parts = [
         "\n".join(gain),
-        filled(f"{made.title} {made.story}"),
-        picture(scenario, found, goal=made.goal, colour=console.colour),
+        filled(f"{generated.title} {generated.story}"),
+        picture(scenario, found, goal=generated.goal, colour=console.colour),
         filled(TERMS.format(runs=counted(found[0].runs, "run"))),
     ]
     if is_brief:

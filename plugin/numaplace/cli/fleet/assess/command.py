@@ -54,37 +54,37 @@ DIFFERENT_ADVICE = (
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "assess",
         "Replays the running pods under each setting that the nodes allow. Prints the gain of the best\n"
         "one, and the helm command that applies it. It changes nothing, and works with daemons that\n"
         "only observe.",
         epilog="example: numaplace assess --strategy spread",
     )
-    add_fleet_options(made)
-    made.add_argument(
+    add_fleet_options(command)
+    command.add_argument(
         "--strategy",
         choices=[*GOALS, *map(str, STRATEGIES)],
         help="print the values for this strategy (default: the one with the best replay)",
     )
-    made.add_argument(
+    command.add_argument(
         "--sample",
         metavar="N",
         type=int,
         default=SAMPLE,
         help=f"replay at most N nodes of each kind (default: {SAMPLE})",
     )
-    made.add_argument(
+    command.add_argument(
         "--timeout",
         metavar="SECONDS",
         type=float,
         default=TIMEOUT_SECONDS,
         help=f"stop replaying after this time, and name the nodes that are left (default: {TIMEOUT_SECONDS})",
     )
-    made.add_argument(
+    command.add_argument(
         "--verbose", action="store_true", help="also show the figures of each setting, and optional values"
     )
-    return made
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:

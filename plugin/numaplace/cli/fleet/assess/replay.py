@@ -65,7 +65,7 @@ class Pace:
     def __init__(self, console: Console, clock: Callable[[], float] = time.monotonic) -> None:
         self._console = console
         self._clock = clock
-        self._told = self._until = clock()
+        self._reported_at = self._until = clock()
 
     def allow(self, seconds: float) -> None:
         self._until = self._clock() + seconds
@@ -75,8 +75,8 @@ class Pace:
         now = self._clock()
         if now > self._until and share < 1:
             raise TimeoutError
-        if now - self._told >= PROGRESS_SECONDS:
-            self._told = now
+        if now - self._reported_at >= PROGRESS_SECONDS:
+            self._reported_at = now
             self._console.warn(f"Replaying {node}: {share:.0%}")
 
 

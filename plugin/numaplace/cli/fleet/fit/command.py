@@ -59,7 +59,7 @@ class Answer:
 
 
 def parser() -> ArgumentParser:
-    made = command_parser(
+    command = command_parser(
         "fit",
         "Shows which nodes could align a container with this request now, taking all its resources\n"
         "from as few NUMA nodes as the hardware allows. For the other nodes, shows the fewest pods to\n"
@@ -69,11 +69,11 @@ def parser() -> ArgumentParser:
         epilog="exit codes: 0 a node could align it now, 1 none could, 2 bad input\n"
         "example: numaplace fit nvidia.com/gpu=4,cpu=32,memory=64Gi",
     )
-    made.add_argument(
+    command.add_argument(
         "request", metavar="REQUEST", help="resources with amounts, such as nvidia.com/gpu=4,cpu=32"
     )
-    add_fleet_options(made)
-    return made
+    add_fleet_options(command)
+    return command
 
 
 def main(argv: Sequence[str], console: Console) -> int:
@@ -220,9 +220,9 @@ def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
         for answer in answers
     ]
     table = render_table(("NODE", "CAN ALIGN", "NUMA NODES", "PODS TO EVICT"), rows, colour=colour)
-    asked = ", ".join(f"{name}: {quantity_text(name, number)}" for name, number in request.items())
+    requested = ", ".join(f"{name}: {quantity_text(name, number)}" for name, number in request.items())
     ready = sum(answer.aligns == NOW for answer in answers)
-    lines = [f"{ready} of {len(answers)} nodes could align {{{asked}}} now."]
+    lines = [f"{ready} of {len(answers)} nodes could align {{{requested}}} now."]
     for name in request:
         nodes = sorted(answer.name for answer in answers if name in answer.room.uncounted)
         if nodes:
