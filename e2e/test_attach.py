@@ -16,7 +16,7 @@ from harness.kubelet import KubeletOptions
 from harness.personas import SPREAD, PersonaProcess, persona_site
 from harness.pods import Pod, unique
 from harness.waiters import until
-from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, OWN_DIRECTORY
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD
 from personas import NVIDIA
 
@@ -169,7 +169,7 @@ def test_a_kill_in_a_burst_fails_few_pods_and_none_later(site, report):
         assert not failed(site, run(site, 4))
         site.node.clear()
         # The five kills must not count as a crash loop.
-        (site.node.kubelet.device_plugins / OWN_FOLDER / RECORD).unlink()
+        (site.node.kubelet.device_plugins / OWN_DIRECTORY / RECORD).unlink()
         daemon.start()
         site.wait_attached(times=3 + number)
     report.lines.append(f"Failed of {BURST} pods after SIGKILL of an attached daemon: {failures}")

@@ -18,7 +18,7 @@ from harness.kubelet import KubeletOptions
 from harness.personas import SPREAD, PersonaProcess, persona_site
 from harness.pods import Pod, unique
 from harness.waiters import until
-from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, OWN_DIRECTORY
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD
 from personas import NVIDIA
 from vendors.capacity import watched
@@ -188,7 +188,7 @@ def test_figures(site):
         run_command("version")
         references.append(time.monotonic() - began)
         # The kills must not count as a crash loop.
-        (site.node.kubelet.device_plugins / OWN_FOLDER / RECORD).unlink()
+        (site.node.kubelet.device_plugins / OWN_DIRECTORY / RECORD).unlink()
         site.daemon.start()
         site.wait_attached(times=2 + number)
     print(f"\nfigure outage: {1000 * median(outages):.0f} ms (alone {1000 * median(references):.0f})")

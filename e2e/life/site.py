@@ -14,7 +14,7 @@ from harness.kubelet import NODE_NAME, kubelet_version
 from harness.pages import samples_of
 from harness.pods import Pod, unique
 from harness.waiters import until
-from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD
 
 from life.machine import machine
@@ -72,7 +72,7 @@ class Site:
 
     def start_daemon(self):
         # A real node's faults are days apart, and so make no crash loop.
-        (self.ours.directory / OWN_FOLDER / RECORD).unlink(missing_ok=True)
+        (self.ours.directory / OWN_DIRECTORY / RECORD).unlink(missing_ok=True)
         self.daemon.start()
         self._started_at = time.monotonic()
 

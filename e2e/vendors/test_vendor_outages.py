@@ -13,7 +13,7 @@ from harness.flows import run_one_by_one
 from harness.logs import LogKeeper
 from harness.pods import Pod, unique
 from harness.waiters import until
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_DIRECTORY
 from numaplace.daemon.features.relay.times import RelayTimes
 from vendors.plugins import ALL, INTEL, NVIDIA, SRIOV, Installed, VendorPlugin
 from vendors.process import DEVICE_PLUGINS
@@ -168,9 +168,9 @@ def test_another_socket_to_register_at(site: VendorSite, present: tuple[VendorPl
     need(present, NVIDIA)
     if site.daemon is None:
         pytest.skip("there is one socket only")
-    ours = f"{DEVICE_PLUGINS}/{OWN_FOLDER}/{KUBELET_SOCKET}"
+    ours = f"{DEVICE_PLUGINS}/{OWN_DIRECTORY}/{KUBELET_SOCKET}"
     folder = site.node.kubelet.device_plugins
-    until((folder / OWN_FOLDER / KUBELET_SOCKET).is_socket, "numaplace's socket in the kubelet's folder")
+    until((folder / OWN_DIRECTORY / KUBELET_SOCKET).is_socket, "numaplace's socket in the kubelet's folder")
     site.run(NVIDIA, env={"KUBELET_SOCKET": ours}, directory=folder)
     site.wait_full()
     (relayed,) = site.daemon.page("/relay")["resources"]

@@ -20,7 +20,7 @@ from numaplace.adapters.host.source import make_source
 from numaplace.adapters.host.spec import GpuSpec
 from numaplace.adapters.host.topology_file import load_topology_file
 from numaplace.adapters.kubelet.checkpoint import read_checkpoint
-from numaplace.adapters.kubelet.config.read import look_at_kubelet
+from numaplace.adapters.kubelet.config.read import read_kubelet_config
 from numaplace.adapters.kubelet.constants import CHECKPOINT
 from numaplace.config.load import load_config
 from numaplace.core.model.names import ResourceName
@@ -55,7 +55,7 @@ READERS: dict[str, Read] = {
     "numaFile": load_numa_file,
     "topology file": load_topology_file,
     "scenario": load_scenario,
-    "kubelet": lambda file: look_at_kubelet(file=file, folder=None, procfs=Path("/nowhere")),
+    "kubelet": lambda file: read_kubelet_config(file=file, directory=None, procfs=Path("/nowhere")),
     "relay memory": lambda file: VendorMemory(file, (), file.parent, Path("/proc")).read(known_nodes=(0, 1)),
     "checkpoint": checkpoint,
     "CDI": cdi,

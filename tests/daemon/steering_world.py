@@ -124,7 +124,7 @@ class World:
         """Do nothing: this node has no devices of other plugins."""
 
     async def find(self):
-        return KnownKubelet(problem="" if self.known else "on purpose", passing=True)
+        return KnownKubelet(problem="" if self.known else "on purpose", transient=True)
 
     def model(self, known, _allocatable, steerable):
         memory = NoneMemoryPolicy(machine_memory({node: {} for node in NODES}, {}))

@@ -81,7 +81,7 @@ async def test_a_kubelet_configuration_that_hangs_is_looked_up_again(
     """It is reported once. Steering goes on, and withholds nothing."""
     end = threading.Event()
     monkeypatch.setattr("numaplace.daemon.kubelet_probe.LOOKUP_SECONDS", 0.05)
-    monkeypatch.setattr("numaplace.daemon.kubelet_probe.look_at_kubelet", lambda **_: end.wait())
+    monkeypatch.setattr("numaplace.daemon.kubelet_probe.read_kubelet_config", lambda **_: end.wait())
     kubelet = {**site.document()["kubelet"], "configFile": str(site.write({}, "kubelet.yaml"))}
     monkeypatch.setattr("numaplace.daemon.kubelet_probe.FIRST_RETRY_SECONDS", 0.05)
     async with site.serving(kubelet=kubelet) as served:

@@ -74,7 +74,7 @@ async def test_ready_only_while_the_kubelet_knows_all_resources(site: Site) -> N
         assert (await served.page("/other"))[0] == 404
 
 
-class Trouble:
+class VendorProblem:
     """Pages that go wrong on demand."""
 
     def __init__(self) -> None:
@@ -92,11 +92,11 @@ class Trouble:
 
 
 @pytest.fixture
-def trouble() -> Trouble:
-    return Trouble()
+def trouble() -> VendorProblem:
+    return VendorProblem()
 
 
-async def test_a_page_that_fails_is_told_and_others_go_on(trouble: Trouble) -> None:
+async def test_a_page_that_fails_is_told_and_others_go_on(trouble: VendorProblem) -> None:
     trouble.broken = True
     async with serve_http(("127.0.0.1", 0), trouble.pages) as port:
         assert (await fetch(port, "/readyz"))[0] == 500
@@ -104,7 +104,7 @@ async def test_a_page_that_fails_is_told_and_others_go_on(trouble: Trouble) -> N
     assert [type(one) for one in trouble.failures] == [ZeroDivisionError]
 
 
-async def test_a_page_of_json_is_looked_up_on_the_loop_and_written_beside_it(trouble: Trouble) -> None:
+async def test_a_page_of_json_is_looked_up_on_the_loop_and_written_beside_it(trouble: VendorProblem) -> None:
     threads: list[int] = []
 
     def look() -> Callable[[], object]:
@@ -147,7 +147,9 @@ def test_documents_are_for_this_machine(client: str, own: str, local: bool) -> N
     assert from_here(client, own) is local
 
 
-async def test_clients_that_go_away_are_no_event(trouble: Trouble, capfd: pytest.CaptureFixture[str]) -> None:
+async def test_clients_that_go_away_are_no_event(
+    trouble: VendorProblem, capfd: pytest.CaptureFixture[str]
+) -> None:
     async with serve_http(("127.0.0.1", 0), trouble.pages) as port:
         for text in (b"GET /metrics HTTP/1.1\r\n", b"\xff\xff\r\n\r\n", b""):
             with socket.create_connection(("127.0.0.1", port)) as client:
@@ -157,14 +159,14 @@ async def test_clients_that_go_away_are_no_event(trouble: Trouble, capfd: pytest
 
 
 @pytest.mark.skipif(not socket.has_dualstack_ipv6(), reason="no IPv6 here")
-async def test_no_host_is_every_address(trouble: Trouble) -> None:
+async def test_no_host_is_every_address(trouble: VendorProblem) -> None:
     async with serve_http(("", 0), trouble.pages) as port:
         for address in ("127.0.0.1", "::1"):
             with socket.create_connection((address, port), timeout=5):
                 pass
 
 
-async def test_a_taken_port_is_the_users_error(trouble: Trouble) -> None:
+async def test_a_taken_port_is_the_users_error(trouble: VendorProblem) -> None:
     port = free_port()
     async with serve_http(("127.0.0.1", port), trouble.pages):
         with pytest.raises(InputError, match=f"http.address: cannot listen on 127.0.0.1:{port}"):

@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 from daemon_site import RecordedLog
 from numaplace.util.logs import MAX_LINE_LENGTH, EventLog, ThreadedHandler, logging_to
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.stderr import own_stderr
-from numaplace.util.trouble_log import TroubleLog
 
 
 @pytest.fixture
@@ -97,7 +97,7 @@ class Trouble:
     def __init__(self, **options: float) -> None:
         self.log = RecordedLog()
         self.now = 0.0
-        self.trouble = TroubleLog(self.log, "bad", over="good", clock=lambda: self.now, **options)
+        self.trouble = ProblemLog(self.log, "bad", over="good", clock=lambda: self.now, **options)
 
     @property
     def logged(self) -> list[str]:

@@ -95,7 +95,7 @@ async def test_without_configz_the_file_counts(
     api.refuse["configz"] = status
     file = site.kubelet_file(topologyManagerPolicy="restricted", topologyManagerScope="pod")
     known = await find_kubelet(config_of(site, file), cluster)
-    assert known == KnownKubelet(KubeletSettings("restricted", "pod"), f"file {file}", passing=retried)
+    assert known == KnownKubelet(KubeletSettings("restricted", "pod"), f"file {file}", transient=retried)
 
 
 async def test_without_a_file_the_nodes_configz_counts(
@@ -152,7 +152,7 @@ async def test_without_the_right_both_ways_out_are_named(
     api.kubelets[NODE] = {}
     api.refuse["configz"] = status
     known = await find_kubelet(config_of(site, None), cluster)
-    assert (known.settings, known.passing) == (None, False)
+    assert (known.settings, known.transient) == (None, False)
     assert "nodes/configz (kubelet 1.33 or newer), or set kubelet.configFile" in known.problem
     assert str(status) in known.problem
 
@@ -164,7 +164,7 @@ async def test_a_server_that_does_not_answer_may_answer_later(
     api.kubelets[NODE] = {}
     api.refuse["configz"] = status
     known = await find_kubelet(config_of(site, None), cluster)
-    assert (known.settings, known.passing) == (None, True)
+    assert (known.settings, known.transient) == (None, True)
     assert str(status) in known.problem
 
 
@@ -424,7 +424,7 @@ async def test_all_parts_share_one_lookup_per_kubelet() -> None:
     async def counted():
         lookups.append(world.now)
         await asyncio.sleep(0)
-        return replace(await find(), passing=False)
+        return replace(await find(), transient=False)
 
     world.find = counted
     first, second = await asyncio.gather(world.probe.read(), world.probe.read())
@@ -441,9 +441,9 @@ async def test_all_parts_share_one_lookup_per_kubelet() -> None:
 
 async def test_a_failed_lookup_is_retried_soon_and_loses_nothing() -> None:
     world = World()
-    file = KnownKubelet(KubeletSettings("restricted"), "file", passing=True, version_problem="no response")
+    file = KnownKubelet(KubeletSettings("restricted"), "file", transient=True, version_problem="no response")
     running = KnownKubelet(KubeletSettings("best-effort"), "configz", version_problem="no response")
-    lookups = iter([file, KnownKubelet(passing=True, version_problem="no response"), running, file])
+    lookups = iter([file, KnownKubelet(transient=True, version_problem="no response"), running, file])
 
     async def find():
         return next(lookups, replace(file, version="v1.37.2", version_problem=""))

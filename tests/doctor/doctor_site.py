@@ -11,7 +11,7 @@ from typing import Any
 
 from daemon.daemon_site import Site, build_site
 from doubles.host import FakeHost
-from numaplace.cli.health.doctor import reach_of
+from numaplace.cli.health.doctor import probe_options_of
 from numaplace.core.model.topology import NumaTopology
 from numaplace.demo.emulator import EmulatedNode, KubeletEmulator
 from numaplace.doctor.checks.table import CHECKS, examine
@@ -116,7 +116,7 @@ class Patient:
             "uid": 0,
             **(reach or {}),
         }
-        made = reach_of(loaded, file=None, folder=None)
+        made = probe_options_of(loaded, file=None, directory=None)
         fields = {name: getattr(made, name) for name in type(made).__dataclass_fields__}
         return await collect(type(made)(**{**fields, **given}), self.env)
 

@@ -15,7 +15,7 @@ from doctor_site import Patient, Report
 from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.adapters.kubelet.config.distributions import DISTRIBUTIONS, Distribution
-from numaplace.adapters.kubelet.config.read import KubeletSettings, look_at_kubelet, settings_of
+from numaplace.adapters.kubelet.config.read import KubeletSettings, read_kubelet_config, settings_of
 from numaplace.adapters.kubelet.config.validation import refusals
 from numaplace.api.steering import Kubelet, Steering
 from numaplace.doctor.checks.kubelet_config import kubelet_config
@@ -181,7 +181,9 @@ def test_flags_are_valid_values(patient: Patient) -> None:
     patient.host.tree.file("proc/77/comm", "kubelet")
     patient.host.tree.file("proc/77/cmdline", "\0".join(("kubelet", *flags.split())))
     procfs = patient.host.roots.procfs
-    fact = look_at_kubelet(file=None, folder=None, procfs=procfs, socket=Path("/none"), listener=lambda _: 77)
+    fact = read_kubelet_config(
+        file=None, directory=None, procfs=procfs, socket=Path("/none"), listener=lambda _: 77
+    )
     assert not list(refusals(fact.document))
     assert fact.document["featureGates"] == {"MemoryQoS": False, "AllBeta": True}
     assert [entry["numaNode"] for entry in fact.document["reservedMemory"]] == [0, 1, 2]
@@ -349,9 +351,9 @@ async def test_the_running_kubelets_command_line_counts(running: Patient) -> Non
 def test_a_kubelet_with_flags_only(patient: Patient) -> None:
     patient.host.tree.file("proc/77/comm", "kubelet")
     patient.host.tree.file("proc/77/cmdline", "kubelet\0--cpu-manager-policy=static\0")
-    fact = look_at_kubelet(
+    fact = read_kubelet_config(
         file=None,
-        folder=None,
+        directory=None,
         procfs=patient.host.roots.procfs,
         socket=Path("/nowhere"),
         usual_file=patient.kubelet_file(),
@@ -372,9 +374,9 @@ def test_the_flags_of_another_kubelet_do_not_count(patient: Patient) -> None:
         )
 
     def settings(listener: int) -> KubeletSettings | None:
-        return look_at_kubelet(
+        return read_kubelet_config(
             file=file,
-            folder=None,
+            directory=None,
             procfs=patient.host.roots.procfs,
             socket=Path("/nowhere"),
             listener=lambda _: listener,
@@ -391,8 +393,8 @@ def test_links_that_a_process_names_are_not_followed(patient: Patient) -> None:
     patient.host.tree.file("proc/7/comm", "kubelet")
     patient.host.tree.file("proc/7/cmdline", f"kubelet\0--config={link}\0")
     look = partial(
-        look_at_kubelet,
-        folder=None,
+        read_kubelet_config,
+        directory=None,
         procfs=patient.host.roots.procfs,
         socket=Path("/nowhere"),
         listener=lambda _: 7,
@@ -473,7 +475,7 @@ async def test_drop_in_files_alone_are_read(running: Patient) -> None:
     folder.mkdir()
     running.kubelet_file("kubelet.conf.d/00-defaults.conf", topologyManagerPolicy="best-effort")
     running.kubelet_file("kubelet.conf.d/90-numa.conf", topologyManagerPolicy="restricted")
-    reach = {"kubelet_folder": folder, "usual_kubelet_file": running.site.root / "missing"}
+    reach = {"kubelet_directory": folder, "usual_kubelet_file": running.site.root / "missing"}
     report = await running.examine(reach=reach)
     report.one("kubelet-config", Level.OK, "topology-manager-aligns", "restricted")
 
@@ -518,7 +520,7 @@ async def test_a_kubelet_that_is_a_part_of_another_program(patient: Patient, fil
     folder = patient.site.root / "kubelet.conf.d"
     folder.mkdir()
     patient.kubelet_file("kubelet.conf.d/00-defaults.conf", topologyManagerPolicy="best-effort")
-    reach = {"kubelet_folder": folder, "usual_kubelet_file": patient.site.root / "missing"}
+    reach = {"kubelet_directory": folder, "usual_kubelet_file": patient.site.root / "missing"}
     report = await patient.examine(reach=reach)
     found = report.one("kubelet-config", Level.OK, "topology-manager-aligns", "restricted")
     assert found.detail.endswith(f"/{file}")

@@ -10,7 +10,7 @@ from daemon.daemon_site import pod
 from doctor_site import Patient, Report
 from numaplace.demo.emulator import Faults, RateLimit
 from numaplace.doctor.checks.table import examine
-from numaplace.doctor.facts import FolderFact, PathKind, SocketFact
+from numaplace.doctor.facts import DirectoryFact, PathKind, SocketFact
 from numaplace.doctor.findings import Level
 
 
@@ -61,7 +61,7 @@ async def test_a_folder_in_place_of_the_socket(patient: Patient) -> None:
 
 async def test_a_read_only_mount(running: Patient) -> None:
     facts = await running.facts()
-    broken = replace(facts, folder=replace(facts.folder, read_only=True))
+    broken = replace(facts, directory=replace(facts.directory, read_only=True))
     assert "read-write" in Report(examine(broken)).problem("registration", "directory-read-only").advice
 
 
@@ -75,8 +75,8 @@ async def test_missing_permission(running: Patient, uid: int, level: Level, advi
     shut = SocketFact(path, PathKind.SOCKET, error="Permission denied", denied=True)
     variants = (
         replace(facts, uid=uid, kubelet_socket=shut),
-        replace(facts, uid=uid, folder=replace(facts.folder, writable=False)),
-        replace(facts, uid=uid, folder=FolderFact(path.parent, PathKind.DENIED)),
+        replace(facts, uid=uid, directory=replace(facts.directory, writable=False)),
+        replace(facts, uid=uid, directory=DirectoryFact(path.parent, PathKind.DENIED)),
         replace(facts, uid=uid, pod_resources=replace(facts.pod_resources, socket=shut)),
     )
     for variant in variants:

@@ -108,7 +108,7 @@ def _pair(node: Node, *, key: str) -> StatedPair:
             raise refuse_kind(node, key=key, allowed=_PAIR)
         inner = keys.take("resources", required="a list of two resources")
         required = keys.value("required", BOOL, default=False)
-        keys.refuse_rest()
+        keys.reject_unknown_keys()
         if inner is not None and not isinstance(inner, Items):
             problems.extend(refuse_kind(inner, key=keys.path("resources"), allowed="a list").problems)
         if problems or not isinstance(inner, Items):

@@ -229,7 +229,7 @@ def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
         "sriov": selectors,
     }
     keys.take(_OPERATOR_KEY)
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     ours_in = Section(entry.where, ours, entry.key_where)
     resource = build(ResourceConfig, Keys(ours_in, keys.key, keys.problems, written_as=_WRITTEN_AS))
     if resource is None or keys.take("selectors") is None:

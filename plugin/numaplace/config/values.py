@@ -49,7 +49,7 @@ def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, S
     vendors = () if relay is None else relay.values("vendors", _VENDOR)
     if relay is not None:
         relay.value("redirect", BOOL, default=True)
-        relay.refuse_rest()
+        relay.reject_unknown_keys()
 
     def effective(config: Section) -> Section:
         if strategy is not None and is_null(config.entries.get("strategy")):

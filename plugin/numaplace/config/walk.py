@@ -27,7 +27,7 @@ def build(record: type[R], keys: Keys) -> R | None:
     """
     before = keys.problems.total
     values = read_fields(fields_of(record), keys)
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     return record(**values) if keys.problems.total == before else None
 
 

@@ -21,7 +21,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from numaplace import __version__
-from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.config.load import Loaded
 from numaplace.daemon.feature_table import import_features
 from numaplace.daemon.features.steering.suspension import BreakerBox
@@ -160,7 +160,7 @@ class _Daemon:
         )
         context = AsyncExitStack()
         await context.enter_async_context(node.running())
-        record = loaded.config.kubelet.device_plugin_directory / OWN_FOLDER / RECORD
+        record = loaded.config.kubelet.device_plugin_directory / OWN_DIRECTORY / RECORD
         self.watchdog.watch(record, self.log)
         self.metrics.follow_watchdog(partial(last_kill_seconds, record))
         return _Serving(node, loaded, context)

@@ -31,7 +31,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from numaplace.adapters.kubelet.attach_records import record_files
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_DIRECTORY
 from numaplace.adapters.kubelet.sockets import socket_prefix, some_listener
 from numaplace.config.schema import Config, NriMode
 from numaplace.core.model.names import MARKER
@@ -40,7 +40,7 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.util.file_lock import FileLocks, any_locked
 from numaplace.util.logs import EventLog
 
-LOCKS_FOLDER = "locks"
+LOCKS_DIRECTORY = "locks"
 WAITING = "waiting for the other daemon on this node to stop"
 
 POLL_SECONDS = 0.02
@@ -89,7 +89,7 @@ class _Parts:
         return self._paths(["watch"])
 
     def _paths(self, names: list[str]) -> list[Path]:
-        locks_directory = self.directory / OWN_FOLDER / LOCKS_FOLDER
+        locks_directory = self.directory / OWN_DIRECTORY / LOCKS_DIRECTORY
         paths = [locks_directory / name for name in names]
         if paths and not locks_directory.is_dir():
             locks_directory.parent.mkdir(mode=0o700, exist_ok=True)
@@ -97,7 +97,7 @@ class _Parts:
         return paths
 
     def have_listener(self) -> bool:
-        own_directory = self.directory / OWN_FOLDER
+        own_directory = self.directory / OWN_DIRECTORY
         sockets = [
             (one, f"{prefix}*.sock") for prefix in self.prefixes for one in (self.directory, own_directory)
         ]

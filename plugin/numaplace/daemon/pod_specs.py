@@ -18,8 +18,8 @@ from numaplace.core.state.attribution import NO_SPECS, Specs
 from numaplace.core.state.list_change import ListChange
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.subscribers import Subscribers
-from numaplace.util.trouble_log import TroubleLog
 
 _TROUBLE = "the kubelet's Pods API fails; will retry, decisions use other sources of pod requests"
 _QUIET_SECONDS = 600.0
@@ -57,7 +57,7 @@ class PodSpecs:
         self.on_read: Subscribers[[]] = Subscribers()
         """Called when the Pods API has responded."""
         self._log = log
-        self._trouble = TroubleLog(
+        self._trouble = ProblemLog(
             log, _TROUBLE, over="the kubelet's Pods API responds", clock=clock, quiet_seconds=_QUIET_SECONDS
         )
         self._served: bool | None = None

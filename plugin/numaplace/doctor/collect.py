@@ -27,7 +27,7 @@ from numaplace.adapters.host.sriov.device_info import why_not_writable
 from numaplace.adapters.kubelet.attach_records import further_streams, pending_records
 from numaplace.adapters.kubelet.config.differences import differences
 from numaplace.adapters.kubelet.config.distributions import USUAL_ROOT, distribution_of
-from numaplace.adapters.kubelet.config.read import USUAL_FILE, KubeletFact, look_at_kubelet
+from numaplace.adapters.kubelet.config.read import USUAL_FILE, KubeletFact, read_kubelet_config
 from numaplace.adapters.kubelet.config.running_version import running_version
 from numaplace.adapters.kubelet.config.state_files import StateFiles, read_state_files
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
@@ -56,7 +56,7 @@ from numaplace.doctor.facts import (
 )
 from numaplace.doctor.positions import read_positions
 from numaplace.doctor.running_config import read_configz
-from numaplace.doctor.sockets import kind_of, look_at_folder, look_at_socket
+from numaplace.doctor.sockets import kind_of, probe_directory, probe_socket
 from numaplace.metrics.parse import parse_samples
 from numaplace.util.errors import PeerError
 from numaplace.util.threads import in_thread
@@ -69,17 +69,17 @@ _T = TypeVar("_T")
 class ProbeOptions:
     """The inputs of ``collect``. ``sources`` has the device source of each configured resource.
 
-    ``kubelet_file`` and ``kubelet_folder`` are the kubelet's configuration file and drop-in directory, if the
-    user named them. ``clock`` is monotonic, in seconds. ``own_procfs`` is the procfs of this process's PID
-    namespace, which ``config.host.procfs`` need not be. ``open_inotify`` raises ``OSError`` when no instance
-    can be created.
+    ``kubelet_file`` and ``kubelet_directory`` are the kubelet's configuration file and drop-in directory, if
+    the user named them. ``clock`` is monotonic, in seconds. ``own_procfs`` is the procfs of this process's
+    PID namespace, which ``config.host.procfs`` need not be. ``open_inotify`` raises ``OSError`` when no
+    instance can be created.
     """
 
     config: Config
     sources: Mapping[ResourceName, Source]
     config_warnings: tuple[str, ...] = ()
     kubelet_file: Path | None = None
-    kubelet_folder: Path | None = None
+    kubelet_directory: Path | None = None
     usual_kubelet_file: Path = USUAL_FILE
     clock: Callable[[], float] = time.perf_counter
     own_procfs: Path = Path("/proc")
@@ -94,7 +94,7 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
     ``env`` has the variables that locate the API server.
     """
     config = options.config
-    folder = config.kubelet.device_plugin_directory
+    directory = config.kubelet.device_plugin_directory
     scans = {
         name: await in_thread(partial(_scan, source, config), name="device scan")
         for name, source in options.sources.items()
@@ -113,11 +113,11 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         config=config,
         config_warnings=options.config_warnings,
         uid=os.geteuid() if options.uid is None else options.uid,
-        folder=look_at_folder(folder, procfs=options.own_procfs),
-        registry=look_at_folder(folder.parent / "plugins_registry", procfs=options.own_procfs),
-        left_plugins={record: record.plugin_now(folder) for record in pending_records(folder)},
-        further_streams=tuple(further_streams(folder)),
-        kubelet_socket=look_at_socket(folder / KUBELET_SOCKET, procfs=options.own_procfs),
+        directory=probe_directory(directory, procfs=options.own_procfs),
+        registry=probe_directory(directory.parent / "plugins_registry", procfs=options.own_procfs),
+        left_plugins={record: record.plugin_now(directory) for record in pending_records(directory)},
+        further_streams=tuple(further_streams(directory)),
+        kubelet_socket=probe_socket(directory / KUBELET_SOCKET, procfs=options.own_procfs),
         pod_resources=pod_resources,
         pods_api=await _pods_api(options),
         kubelet=kubelet,
@@ -126,7 +126,7 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         topology=topology,
         state_files=await in_thread(partial(_state_files, config), name="kubelet state files"),
         kubelet_program=await in_thread(
-            partial(running_version, folder / KUBELET_SOCKET, procfs=options.own_procfs),
+            partial(running_version, directory / KUBELET_SOCKET, procfs=options.own_procfs),
             name="kubelet version",
         ),
         memory=read_memory(sysfs, topology.nodes),
@@ -153,14 +153,14 @@ async def _kubelet(options: ProbeOptions, env: Mapping[str, str]) -> tuple[Kubel
     is invalid, which matters at the kubelet's next start.
     """
     read = partial(
-        look_at_configuration,
+        probe_kubelet_config,
         options.config,
         file=options.kubelet_file,
-        folder=options.kubelet_folder,
+        directory=options.kubelet_directory,
         usual_file=options.usual_kubelet_file,
     )
     file = await in_thread(read, name="kubelet configuration")
-    if options.kubelet_file or options.kubelet_folder or file.changed or file.refused:
+    if options.kubelet_file or options.kubelet_directory or file.changed or file.refused:
         return file, ""
     running = await read_configz(options.config, env)
     if running.settings is None:
@@ -172,16 +172,18 @@ async def _kubelet(options: ProbeOptions, env: Mapping[str, str]) -> tuple[Kubel
     return running if differing else file, differing
 
 
-def look_at_configuration(
-    config: Config, *, file: Path | None, folder: Path | None, usual_file: Path = USUAL_FILE
+def probe_kubelet_config(
+    config: Config, *, file: Path | None, directory: Path | None, usual_file: Path = USUAL_FILE
 ) -> KubeletFact:
-    """Return the configuration of this node's kubelet; ``file`` and ``folder`` are the user's, if given."""
+    """Return the kubelet's configuration. ``file`` and ``directory`` are paths that the user has named."""
     usual = distribution_of(config.host.procfs)
-    its_folder = Path(usual.folder) if usual and usual.folder and Path(usual.folder).is_dir() else None
+    usual_directory = (
+        Path(usual.directory) if usual and usual.directory and Path(usual.directory).is_dir() else None
+    )
     its_file = Path(usual.file) if usual and usual.file and Path(usual.file).is_file() else None
-    return look_at_kubelet(
+    return read_kubelet_config(
         file=file or config.kubelet.config_file,
-        folder=folder or its_folder,
+        directory=directory or usual_directory,
         procfs=config.host.procfs,
         socket=config.kubelet.device_plugin_directory / KUBELET_SOCKET,
         usual_file=its_file or usual_file,
@@ -238,7 +240,7 @@ def _scan(source: Source, config: Config) -> ScanFact:
 async def _pod_resources(options: ProbeOptions, topology: NumaTopology) -> PodResourcesFact:
     path = options.config.kubelet.pod_resources_socket
     socket: SocketFact = await in_thread(
-        partial(look_at_socket, path, procfs=options.own_procfs), name="kubelet socket"
+        partial(probe_socket, path, procfs=options.own_procfs), name="kubelet socket"
     )
     if not socket.listening:
         return PodResourcesFact(socket)
@@ -257,7 +259,7 @@ async def _pods_api(options: ProbeOptions) -> PodsApiFact | None:
     if path is None:
         return None
     socket: SocketFact = await in_thread(
-        partial(look_at_socket, path, procfs=options.own_procfs), name="Pods API's socket"
+        partial(probe_socket, path, procfs=options.own_procfs), name="Pods API's socket"
     )
     if not socket.listening:
         return PodsApiFact(socket)

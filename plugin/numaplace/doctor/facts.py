@@ -59,7 +59,7 @@ class SocketFact:
 
 
 @dataclass(frozen=True, slots=True)
-class FolderFact:
+class DirectoryFact:
     """A directory of sockets. ``writable`` and ``read_only`` (its mount) apply to this process."""
 
     path: Path
@@ -177,14 +177,14 @@ class Facts:
     ``cpu_topology`` is ``None`` if a kubelet would find no CPUs. ``memory`` has bytes by NUMA node.
     ``numa_shown`` is true if sysfs shows NUMA nodes.
 
-    ``folder`` is the kubelet's device-plugin directory. ``registry`` is the directory of its plugin watcher,
-    where some plugins have their sockets instead. ``nri_socket`` is only the file type of the container
-    runtime's socket: doctor does not connect, because the runtime would take it for a plugin.
+    ``directory`` is the kubelet's device-plugin directory. ``registry`` is the directory of its plugin
+    watcher, where some plugins have their sockets instead. ``nri_socket`` is only the file type of the
+    container runtime's socket: doctor does not connect, because the runtime would take it for a plugin.
     """
 
     config: Config
-    folder: FolderFact
-    registry: FolderFact
+    directory: DirectoryFact
+    registry: DirectoryFact
     kubelet_socket: SocketFact
     pod_resources: PodResourcesFact
     kubelet: KubeletFact

@@ -14,13 +14,13 @@ import struct
 from pathlib import Path
 
 from numaplace.adapters.host.files import read_text
-from numaplace.doctor.facts import FolderFact, PathKind, SocketFact
+from numaplace.doctor.facts import DirectoryFact, PathKind, SocketFact
 
 _CONNECT_SECONDS = 2.0
 _PEER = struct.Struct("3i")
 
 
-def look_at_socket(path: Path, *, procfs: Path) -> SocketFact:
+def probe_socket(path: Path, *, procfs: Path) -> SocketFact:
     """Return the listener at the path. ``procfs`` is that of this process's PID namespace."""
     kind = kind_of(path)
     if kind is not PathKind.SOCKET:
@@ -36,18 +36,18 @@ def look_at_socket(path: Path, *, procfs: Path) -> SocketFact:
     return SocketFact(path, kind, process=read_text(procfs / str(pid) / "comm") if pid else "")
 
 
-def look_at_folder(path: Path, *, procfs: Path) -> FolderFact:
+def probe_directory(path: Path, *, procfs: Path) -> DirectoryFact:
     """Return the directory and the sockets in it, without those in subdirectories."""
     kind = kind_of(path)
     if kind is not PathKind.DIRECTORY:
-        return FolderFact(path, kind)
+        return DirectoryFact(path, kind)
     try:
         names = sorted(os.listdir(path))
         read_only = bool(os.statvfs(path).f_flag & os.ST_RDONLY)
     except OSError:
-        return FolderFact(path, PathKind.DENIED)
-    found = (look_at_socket(path / name, procfs=procfs) for name in names)
-    return FolderFact(
+        return DirectoryFact(path, PathKind.DENIED)
+    found = (probe_socket(path / name, procfs=procfs) for name in names)
+    return DirectoryFact(
         path,
         kind,
         writable=os.access(path, os.W_OK | os.X_OK),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_DIRECTORY
 from numaplace.core.model.known_plugin import KnownPlugin
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.vendors import plugin_at
@@ -72,7 +72,7 @@ def _on_all_nodes(recipe: str, facts: Facts) -> str:
         volume=_VOLUME.format(directory=directory),
         directory=directory,
         registry=directory.parent / "plugins_registry",
-        socket=f"{_MOUNT}/{OWN_FOLDER}/{KUBELET_SOCKET}",
+        socket=f"{_MOUNT}/{OWN_DIRECTORY}/{KUBELET_SOCKET}",
     )
     return (
         "redirect the plugin on all its nodes, but only after a daemon runs on each, or the others lose "
@@ -82,5 +82,5 @@ def _on_all_nodes(recipe: str, facts: Facts) -> str:
 
 def likely_plugin(facts: Facts, resource: ResourceName) -> KnownPlugin | None:
     """Return the known plugin that listens beside the kubelet at a socket named for the resource."""
-    sockets = (one for one in (*facts.folder.sockets, *facts.registry.sockets) if one.listening)
+    sockets = (one for one in (*facts.directory.sockets, *facts.registry.sockets) if one.listening)
     return next(filter(None, (plugin_at(one.path.name, resource) for one in sockets)), None)

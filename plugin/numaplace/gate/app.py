@@ -30,8 +30,8 @@ from numaplace.gate.waiting import Waiting
 from numaplace.metrics.gate import GateMetrics, Problem
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.supervise import end_tasks, supervise
-from numaplace.util.trouble_log import TroubleLog
 
 T = TypeVar("T")
 
@@ -87,7 +87,7 @@ class Gate:
         self._unbound = UnboundPods(self._waiting)
         self._problems: dict[Problem, str] = {}
         self._error_logs = {
-            kind: TroubleLog(log, "gate problem", over="gate problem ended", clock=clock, repeat_seconds=300)
+            kind: ProblemLog(log, "gate problem", over="gate problem ended", clock=clock, repeat_seconds=300)
             for kind in Problem
         }
         self.stopping = asyncio.Event()

@@ -28,7 +28,7 @@ from numaplace.gate.waiting import WAITS, Wait, Waiting
 from numaplace.metrics.gate import BindingResult, GateMetrics, Problem
 from numaplace.util.errors import PeerError, cut
 from numaplace.util.logs import EventLog
-from numaplace.util.trouble_log import TroubleLog
+from numaplace.util.problem_log import ProblemLog
 
 MAX_READS, MAX_READS_OF_NAMESPACE = 16, 8
 """The most pods that are read at a time. Each read costs a TLS handshake, and memory for the pod."""
@@ -81,7 +81,7 @@ class Decider:
         self._metrics = metrics
         self._log = log
         self._clock = asyncio.get_running_loop().time
-        self._error_log = TroubleLog(
+        self._error_log = ProblemLog(
             log, "binding allowed without a turn", clock=self._clock, repeat_seconds=10
         )
         self._reviewed: set[tuple[str, str]] = set()

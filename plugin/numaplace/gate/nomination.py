@@ -17,8 +17,8 @@ from numaplace.gate.waiting import WAITS
 from numaplace.metrics.gate import GateMetrics, NominationResult
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.supervise import end_tasks
-from numaplace.util.trouble_log import TroubleLog
 
 MAX_AT_ONCE = 16
 MAX_NODES = 8
@@ -47,7 +47,7 @@ class Nominator:
         self._metrics = metrics
         self._log = log
         self._clock = clock
-        self._error_log = TroubleLog(log, "nomination failed", clock=clock, repeat_seconds=60)
+        self._error_log = ProblemLog(log, "nomination failed", clock=clock, repeat_seconds=60)
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self, binding: Binding, pod: PendingPod, *, history: History, token: str) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from device_cases import cases
-from numaplace.adapters.host.files import noting_trouble
+from numaplace.adapters.host.files import collecting_read_errors
 from numaplace.adapters.host.gpu.cdi import CdiCatalog
 from numaplace.adapters.host.gpu.table import VENDORS
 
@@ -158,7 +158,7 @@ def test_a_cdi_file_that_could_not_be_read_is_read_again(
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         return real_open(path, *more, **options)
 
-    with monkeypatch.context() as patched, noting_trouble() as trouble:
+    with monkeypatch.context() as patched, collecting_read_errors() as trouble:
         patched.setattr(os, "open", refuse)
         gpus.scan()
     assert len(set(trouble)) == 1

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from doubles.host import FakeHost
-from numaplace.adapters.host.files import noting_trouble
+from numaplace.adapters.host.files import collecting_read_errors
 from numaplace.adapters.host.scan import Scan, Source
 from numaplace.adapters.host.source import make_source
 from numaplace.adapters.host.spec import DeclaredSpec, GpuSpec, NumaFromSpec, SourceSpec, SriovSpec
@@ -66,7 +66,7 @@ SPECS: dict[str, Callable[[Path], SourceSpec]] = {
 
 
 def scans(source: Source) -> tuple[Scan, list[str]]:
-    with noting_trouble() as trouble:
+    with collecting_read_errors() as trouble:
         try:
             return source.scan(), trouble
         except OSError:

@@ -86,7 +86,7 @@ class Site:
             directory,
             directories,
             on_plugin=self.plugins.append,
-            on_trouble=lambda where, reason: self.troubles.append((where, reason)),
+            on_problem=lambda where, reason: self.troubles.append((where, reason)),
             **{"clock": time.monotonic, "poll_seconds": 0.05} | options,
         )
         self._inotify = directories.run

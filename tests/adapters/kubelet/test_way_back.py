@@ -29,7 +29,7 @@ class Node:
     def __init__(self, directory, stack):
         self.directory, self._stack = directory, stack
         self.kubelet, self.plugin = self.listen(KUBELET_SOCKET), self.listen(PLUGIN)
-        self.register, self.ask_options = AsyncMock(), AsyncMock()
+        self.register, self.check_plugin_responds = AsyncMock(), AsyncMock()
 
     def listen(self, name):
         listener = self._stack.enter_context(socket.socket(socket.AF_UNIX))
@@ -63,7 +63,7 @@ def node(root, monkeypatch):
     with ExitStack() as stack:
         made = Node(root, stack)
         monkeypatch.setattr(Registrations, "register", made.register)
-        monkeypatch.setattr(way_back, "ask_options", made.ask_options)
+        monkeypatch.setattr(way_back, "check_plugin_responds", made.check_plugin_responds)
         monkeypatch.setattr(inspector, "RESTART_SECONDS", 0)
         yield made
 
@@ -128,9 +128,9 @@ async def test_only_the_last_visit_waits_for_the_holder_of_a_record(node):
 async def test_a_failed_hand_back_is_repeated_at_the_next_visit(node):
     (await node.attached_daemon()).close()
     records = AbandonedRecords()
-    node.ask_options.side_effect = PeerError("no response", code="DEADLINE_EXCEEDED")
+    node.check_plugin_responds.side_effect = PeerError("no response", code="DEADLINE_EXCEEDED")
     assert not await records.visit(node.directory, is_last=True)
-    node.ask_options.side_effect = None
+    node.check_plugin_responds.side_effect = None
     assert await records.visit(node.directory, is_last=True)
     assert (node.hand_backs, record_files(node.directory)) == (1, [])
 

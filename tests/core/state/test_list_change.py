@@ -24,12 +24,12 @@ def names(keys):
 
 def test_the_first_list_brings_all():
     change = first([pod("a", "g0"), pod("b")])
-    assert names(change.pods.came) == {"a", "b"}
+    assert names(change.pods.added) == {"a", "b"}
     assert change.devices.added == {"gpu": {"g0"}}
 
 
 @pytest.mark.parametrize(
-    ("after", "changed", "came", "emptied", "gone"),
+    ("after", "changed", "added", "emptied", "gone"),
     [
         pytest.param([pod("a", "g0"), pod("b")], "", "", "", "", id="the-same-in-other-objects"),
         pytest.param([pod("b"), pod("a", "g0")], "", "", "", "", id="in-another-order"),
@@ -40,10 +40,10 @@ def test_the_first_list_brings_all():
         pytest.param([pod("a", "g0")], "", "", "", "b", id="gone"),
     ],
 )
-def test_what_pods_do(after, changed, came, emptied, gone):
+def test_what_pods_do(after, changed, added, emptied, gone):
     pods = then(first([pod("a", "g0"), pod("b")]), after).pods
-    found = [names(keys) for keys in (pods.changed, pods.came, pods.emptied, pods.gone)]
-    assert found == [set(changed), set(came), set(emptied), set(gone)]
+    found = [names(keys) for keys in (pods.changed, pods.added, pods.emptied, pods.gone)]
+    assert found == [set(changed), set(added), set(emptied), set(gone)]
     assert bool(pods) == bool(changed or gone)
 
 
@@ -64,7 +64,7 @@ def test_the_same_list_again_is_not_looked_at():
 def test_all_pods_of_another_kubelet_come_anew():
     before = first([pod("a", "g0"), pod("b", "g1")])
     change = then(replace(before, is_before_restart=True), [pod("a", "g0")])
-    assert (names(change.pods.came), names(change.pods.gone)) == ({"a"}, {"b"})
+    assert (names(change.pods.added), names(change.pods.gone)) == ({"a"}, {"b"})
     assert change.devices.removed == {"gpu": {"g1"}}
     assert change.is_after_restart
     assert not then(change, [pod("a", "g0")]).is_after_restart
@@ -93,4 +93,4 @@ def test_the_steps_lead_to_what_a_first_list_would_show(lists):
         }
         assert change.devices.held == plain.devices.held
         assert change.pods.gone == before.entries.keys() - plain.entries.keys()
-        assert change.pods.came <= change.pods.changed <= change.entries.keys()
+        assert change.pods.added <= change.pods.changed <= change.entries.keys()

@@ -83,8 +83,8 @@ def test_the_checkpoint_does_not_keep_the_grant_of_a_pod_that_ended_before_any_l
     state = state.preferred(GPU, ("g0",), attribution=attribution, called_at_seconds=0.9, now_seconds=1.1)
     state = state.granted(GPU, ("g0",), now_seconds=1.2)
     state = state.written({GPU: frozenset({"g0"})}, since=state)
-    assert see(state, pod("a"), at=2.0).unshown() == {GPU: {"g0"}}
-    assert see(state, at=2.0).unshown() == {}
+    assert see(state, pod("a"), at=2.0).unlisted_or_in_flight() == {GPU: {"g0"}}
+    assert see(state, at=2.0).unlisted_or_in_flight() == {}
 
 
 def test_a_resource_that_goes_takes_its_devices_with_it():
@@ -140,7 +140,7 @@ def test_another_kubelet_admits_all_pods_again():
     assert state.complete == set()
     again = see(state, pod("a"), at=4.0)
     assert again.complete == set()
-    assert again.moving == {("default", "a")}
+    assert again.changing_pods == {("default", "a")}
 
 
 def test_what_another_kubelet_no_longer_lists_changes_the_version_and_has_been_freed():
@@ -162,9 +162,9 @@ def test_what_another_kubelet_does_not_list_yet_may_be_held():
 @pytest.mark.parametrize("checkpoint", [{}, {GPU: frozenset(("g0",))}], ids=["lost", "recorded"])
 def test_only_the_checkpoint_keeps_a_grant_to_a_killed_kubelet(checkpoint):
     state = see(START, at=1.0).granted(GPU, ("g0",), now_seconds=2.0)
-    assert see(state, at=3.0).unshown() == {GPU: {"g0"}}
+    assert see(state, at=3.0).unlisted_or_in_flight() == {GPU: {"g0"}}
     state = state.written(checkpoint, since=state).kubelet_restarted(now_seconds=3.0)
-    assert see(state, at=4.0).unshown() == checkpoint
+    assert see(state, at=4.0).unlisted_or_in_flight() == checkpoint
 
 
 def test_a_decision_made_for_a_kubelet_that_has_gone_breaks_nothing():

@@ -3,9 +3,9 @@
 Any file there can vanish, become unreadable or contain garbage between two reads. Every function here then
 returns an empty value, and the caller decides what that means.
 
-Two context managers give more detail. ``noting_trouble`` collects the errors, so that a caller can tell a
-missing file from an unreadable one. ``noting_reads`` records the reads, so that a caller can check later
-whether anything that it read has changed.
+Two context managers give more detail. ``collecting_read_errors`` collects the errors, so that a caller can
+tell a missing file from an unreadable one. ``noting_reads`` records the reads, so that a caller can check
+later whether anything that it read has changed.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def _recorded(read: Callable[_P, _T]) -> Callable[_P, _T]:
 
 
 @contextmanager
-def noting_trouble() -> Iterator[list[str]]:
+def collecting_read_errors() -> Iterator[list[str]]:
     """Collect the errors of files that may exist but cannot be read. An enclosing context gets them too."""
     found: list[str] = []
     token = _errors.set(found)

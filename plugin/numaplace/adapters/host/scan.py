@@ -15,13 +15,13 @@ from numaplace.core.model.names import DeviceId
 class LeftOut:
     """A device that was found but is not offered. ``reason`` is a phrase for the log and for ``inspect``.
 
-    ``passing`` means that the reason may be transient, and that the device may belong to the resource
+    ``transient`` means that the reason may not last, and that the device may belong to the resource
     afterwards. For example, its driver is being bound again.
     """
 
     id: str
     reason: str
-    passing: bool = False
+    transient: bool = False
 
 
 @dataclass(frozen=True, slots=True)

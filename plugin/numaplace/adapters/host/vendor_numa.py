@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Protocol
 
-from numaplace.adapters.host.files import noting_trouble
+from numaplace.adapters.host.files import collecting_read_errors
 from numaplace.adapters.host.functions_by_id import (
     Rule,
     by_any_rule,
@@ -86,7 +86,7 @@ class _HostLookup:
         self.problems: tuple[str, ...] = ()
 
     def nodes_of(self, ids: Collection[DeviceId]) -> Mapping[DeviceId, tuple[int, ...]]:
-        with noting_trouble() as unread:
+        with collecting_read_errors() as unread:
             self._places.refresh()
             claims = ((id_, (self._node_of(address),)) for id_, address in self._rule(self._roots, ids))
             found, warnings = _existing(claims, self._roots.sysfs)

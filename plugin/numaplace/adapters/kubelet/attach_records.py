@@ -21,7 +21,7 @@ from pathlib import Path
 
 import msgspec
 
-from numaplace.adapters.kubelet.constants import ATTACH_RECORDS, KUBELET_SOCKET, OWN_FOLDER
+from numaplace.adapters.kubelet.constants import ATTACH_RECORDS, KUBELET_SOCKET, OWN_DIRECTORY
 from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
@@ -39,7 +39,7 @@ MAX_BYTES = 8 << 20
 """The size limit of a record, which is twice the size of the largest device list."""
 MAX_RECORDS = 256
 FURTHER_STREAMS = "handed-back"
-"""The subdirectory of ``OWN_FOLDER`` with the records of the plugins that have a further stream."""
+"""The subdirectory of ``OWN_DIRECTORY`` with the records of the plugins that have a further stream."""
 
 
 class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
@@ -123,8 +123,8 @@ class RecordFile:
         self._locked = False
 
     @classmethod
-    def of(cls, directory: Path, resource: ResourceName, *, folder: str = ATTACH_RECORDS) -> RecordFile:
-        return cls(directory / OWN_FOLDER / folder / f"{socket_prefix(resource)}record.json")
+    def of(cls, directory: Path, resource: ResourceName, *, subdirectory: str = ATTACH_RECORDS) -> RecordFile:
+        return cls(directory / OWN_DIRECTORY / subdirectory / f"{socket_prefix(resource)}record.json")
 
     def exists(self) -> bool:
         return os.path.lexists(self._path)
@@ -164,10 +164,10 @@ class RecordFile:
         self.unlock()
 
 
-def record_files(directory: Path, *, folder: str = ATTACH_RECORDS) -> list[RecordFile]:
+def record_files(directory: Path, *, subdirectory: str = ATTACH_RECORDS) -> list[RecordFile]:
     """Return the records' files, or an empty list if their directory cannot be read."""
     try:
-        with os.scandir(directory / OWN_FOLDER / folder) as entries:
+        with os.scandir(directory / OWN_DIRECTORY / subdirectory) as entries:
             return [RecordFile(Path(entry.path)) for entry in islice(entries, MAX_RECORDS)]
     except OSError:
         return []
@@ -184,7 +184,7 @@ def pending_records(directory: Path) -> list[AttachRecord]:
 
 def note_further_stream(directory: Path, record: AttachRecord) -> None:
     """Record that the plugin has a further stream now, so that ``doctor`` can report it. Never raises."""
-    file = RecordFile.of(directory, record.resource, folder=FURTHER_STREAMS)
+    file = RecordFile.of(directory, record.resource, subdirectory=FURTHER_STREAMS)
     plugin = record.listening_plugin(directory)
     with suppress(OSError):
         if file.lock():
@@ -197,7 +197,7 @@ def further_streams(directory: Path) -> list[AttachRecord]:
 
     Such a stream stays open until the plugin or the kubelet restarts.
     """
-    records = (file.read() for file in record_files(directory, folder=FURTHER_STREAMS))
+    records = (file.read() for file in record_files(directory, subdirectory=FURTHER_STREAMS))
     return [
         record
         for record in records

@@ -15,7 +15,7 @@ from typing import TypeVar
 from google.protobuf.message import DecodeError, Message
 from grpc import aio
 
-from numaplace.adapters.kubelet.channel import answer_of, open_channel, unix_target
+from numaplace.adapters.kubelet.channel import open_channel, response_of, unix_target
 from numaplace.adapters.kubelet.entries import MAX_FIELDS, has_too_many_fields
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 from numaplace.util.errors import PeerError
@@ -82,7 +82,7 @@ class SocketCalls:
         what = f"{self._api} {method} at {self._path}"
         try:
             call = self._calls_on_current_socket()[method](request, timeout=timeout_seconds)
-            reply = await answer_of(call, what=what)
+            reply = await response_of(call, what=what)
             self._largest_bytes = max(self._largest_bytes, len(reply))
             async with self._decoding:
                 result = await in_slices(decode(reply))

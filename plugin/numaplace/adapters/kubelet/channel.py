@@ -116,7 +116,7 @@ async def serving(server: aio.Server) -> AsyncIterator[None]:
         await stop_server(server, None)
 
 
-async def answer_of(call: Awaitable[_T], *, what: str) -> _T:
+async def response_of(call: Awaitable[_T], *, what: str) -> _T:
     """Await a gRPC call, and turn any failure into a ``PeerError`` with the name of the gRPC code.
 
     That includes two special cases of grpcio. If the call's channel is closed, it raises ``CancelledError``

@@ -7,7 +7,7 @@ HEALTHY = "Healthy"
 UNHEALTHY = "Unhealthy"
 CHECKPOINT = "kubelet_internal_checkpoint"
 KUBELET_SOCKET = "kubelet.sock"
-OWN_FOLDER = "numaplace"
+OWN_DIRECTORY = "numaplace"
 """numaplace's subdirectory of the device plugin directory.
 
 A starting kubelet removes the sockets in the device plugin directory, but not its subdirectories.
@@ -15,8 +15,8 @@ A starting kubelet removes the sockets in the device plugin directory, but not i
 OWN_PREFIX = "numaplace-"
 """The prefix of the names of numaplace's sockets."""
 ATTACH_RECORDS = "attached"
-"""The directory of ``attach_records``, in ``OWN_FOLDER``."""
-REGISTRY_FOLDER = "plugins_registry"
+"""The directory of ``attach_records``, in ``OWN_DIRECTORY``."""
+REGISTRY_DIRECTORY = "plugins_registry"
 """The plugin watcher's directory, beside the device-plugin directory."""
 ATTACH_FROM_MINOR = 31
 """The oldest kubelet on which numaplace attaches: returning a resource to its plugin is tested from here."""

@@ -18,7 +18,7 @@ from numaplace.adapters.kubelet.constants import (
     FALLS_BACK_FROM_MINOR,
     KUBELET_SOCKET,
     OWN_PREFIX,
-    REGISTRY_FOLDER,
+    REGISTRY_DIRECTORY,
 )
 from numaplace.adapters.kubelet.sockets import has_listener, socket_identity
 from numaplace.core.model.names import MARKER, ResourceName
@@ -26,7 +26,7 @@ from numaplace.core.model.vendors import can_be_handed_back, own_plugin_at, sock
 
 MAX_ENTRIES = 1024
 """The most entries that are read from one directory."""
-DRIVER_SOCKETS = f"{REGISTRY_FOLDER}/*-reg.sock"
+DRIVER_SOCKETS = f"{REGISTRY_DIRECTORY}/*-reg.sock"
 """CSI's node-driver-registrar and the library of DRA drivers name their sockets like this."""
 
 
@@ -59,7 +59,7 @@ class SocketOwners:
             if resource != MARKER and resource not in served and not any(map(is_endpoint, sockets))
         ]
         # The sockets in plugins_registry cannot be counted: a driver may choose any name.
-        countable = (path for path in self.unknown if path.parent.name != REGISTRY_FOLDER)
+        countable = (path for path in self.unknown if path.parent.name != REGISTRY_DIRECTORY)
         endpoints = sorted(filter(is_endpoint, countable))
         return endpoints if len(endpoints) > len(without_socket) else []
 
@@ -92,7 +92,7 @@ def certain_sockets(
     numaplace attaches only to such a socket. The ``plugins_registry`` beside each directory is read too.
     ``named`` is as in ``socket_owners``. This reads directories, and never raises.
     """
-    places = {place for one in directories for place in (one, one.parent / REGISTRY_FOLDER)}
+    places = {place for one in directories for place in (one, one.parent / REGISTRY_DIRECTORY)}
     sockets = [path for place in places for path in _sockets_in(place)]
     found = socket_owners(resources, sockets, named=named).by_resource
     # A plugin that was killed leaves its socket behind.
@@ -124,7 +124,7 @@ def vendor_at(socket: Path, resource: ResourceName) -> str:
 
 def plugin_sockets(directory: Path) -> list[Path]:
     """Return other plugins' sockets in a device-plugin directory, and in the registry beside it."""
-    return [*_sockets_in(directory), *_sockets_in(directory.parent / REGISTRY_FOLDER)]
+    return [*_sockets_in(directory), *_sockets_in(directory.parent / REGISTRY_DIRECTORY)]
 
 
 def _sockets_in(directory: Path) -> list[Path]:

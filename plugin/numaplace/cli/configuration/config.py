@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from numaplace.adapters.kubelet.config.read import look_at_kubelet
+from numaplace.adapters.kubelet.config.read import read_kubelet_config
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.cli.configuration import convert
 from numaplace.cli.console import Console, add_output_option
@@ -89,7 +89,9 @@ def hints(config: Config) -> Iterator[str]:
     file, settings = config.kubelet.config_file, None
     if file is not None:
         socket = config.kubelet.device_plugin_directory / KUBELET_SOCKET
-        settings = look_at_kubelet(file=file, folder=None, procfs=config.host.procfs, socket=socket).settings
+        settings = read_kubelet_config(
+            file=file, directory=None, procfs=config.host.procfs, socket=socket
+        ).settings
     # Without the kubelet's settings, declared requests show that an aligning policy is intended. Assume
     # restricted, which needs the most settings.
     policy = settings.policy if settings else PolicyName.RESTRICTED if config.steering.requests else None

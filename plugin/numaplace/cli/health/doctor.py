@@ -74,7 +74,8 @@ def main(argv: Sequence[str], console: Console) -> int:
     objects = _read_objects() if arguments.cluster_objects else None
     facts = asyncio.run(
         collect(
-            reach_of(loaded, file=arguments.kubelet_config, folder=arguments.kubelet_config_dir), console.env
+            probe_options_of(loaded, file=arguments.kubelet_config, directory=arguments.kubelet_config_dir),
+            console.env,
         )
     )
     if objects is not None:
@@ -95,7 +96,7 @@ def _read_objects() -> ClusterObjects:
     return parse_cluster_objects(data.decode(errors="replace"), source=source)
 
 
-def reach_of(loaded: Loaded, *, file: Path | None, folder: Path | None) -> ProbeOptions:
+def probe_options_of(loaded: Loaded, *, file: Path | None, directory: Path | None) -> ProbeOptions:
     """Return the options for examining the node. Raises ``InputError`` for invalid selectors."""
     from numaplace.daemon.resources.sources import source_of
     from numaplace.doctor.collect import ProbeOptions
@@ -106,5 +107,5 @@ def reach_of(loaded: Loaded, *, file: Path | None, folder: Path | None) -> Probe
         sources={one.name: source_of(one, config.host) for one in config.resources if one.relay is None},
         config_warnings=loaded.warnings,
         kubelet_file=file,
-        kubelet_folder=folder,
+        kubelet_directory=directory,
     )

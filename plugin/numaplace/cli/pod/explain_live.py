@@ -162,8 +162,8 @@ def _if_running(found: LivePod, cause: Cause, view: NodeView | None) -> Cause:
     if found.workload.status("phase") != "Running" and use is None:
         return cause
     held = {one.name: one for one in use.containers} if use else {}
-    lasting = (one.name for one in pod.in_order if one.kind is not ContainerKind.INIT)
-    containers = [held.get(name, ContainerUse(name)) for name in lasting] if view else []
+    long_running = (one.name for one in pod.in_order if one.kind is not ContainerKind.INIT)
+    containers = [held.get(name, ContainerUse(name)) for name in long_running] if view else []
     found.state = RUNNING
     found.containers = tuple((one, view.snapshot.container_mask(one)) for one in containers if view)
     other = "it is eligible for them, but the node shows none; see the pod's Events and numaplace doctor"

@@ -28,7 +28,7 @@ from numaplace.cli.node.inspection import TIMEOUT_SECONDS, read_node
 from numaplace.config.load import load_config
 from numaplace.config.schema import ClusterMode, Config
 from numaplace.core.model.pod import Pod
-from numaplace.doctor.collect import look_at_configuration
+from numaplace.doctor.collect import probe_kubelet_config
 from numaplace.doctor.running_config import read_configz
 from numaplace.simulate.live.facts import KubeletFacts, LiveNode
 from numaplace.simulate.live.write import scenario_of
@@ -95,7 +95,7 @@ class _Reader:
         )
         if self._elsewhere and self._kubelet_file is None:
             return known
-        found = look_at_configuration(self._config, file=self._kubelet_file, folder=None)
+        found = probe_kubelet_config(self._config, file=self._kubelet_file, directory=None)
         if found.settings is None:
             return replace(known, problem=found.problem)
         changed = f"{found.changed} was changed after the kubelet's start" if found.changed else ""

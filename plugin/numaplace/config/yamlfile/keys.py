@@ -18,8 +18,8 @@ T = TypeVar("T")
 class Keys:
     """A reader of one mapping. ``key`` is its path in the file, and ``problems`` is shared by the whole file.
 
-    Read each expected key with ``take`` or a method that is built on it, and then call ``refuse_rest`` to
-    report the other keys. A key without a value counts as not set.
+    Read each expected key with ``take`` or a method that is built on it, and then call
+    ``reject_unknown_keys`` to report the other keys. A key without a value counts as not set.
 
     ``known`` are the keys that an error message lists as allowed, and ``done`` are those that need no error.
     ``written_as`` is used for the files of other programs. It maps numaplace's keys to that program's, so
@@ -131,7 +131,7 @@ class Keys:
             if name not in self.done:
                 yield name, node
 
-    def refuse_rest(self, *, also: str = "") -> None:
+    def reject_unknown_keys(self, *, also: str = "") -> None:
         """Add a problem for each key that was not read. ``also`` describes further allowed keys."""
         known = dict.fromkeys((*self.known, also) if also else self.known)
         allowed = f"expected one of {', '.join(known)}" if known else "no keys are allowed here"

@@ -99,10 +99,12 @@ def _with_amount(node: KubeletModel, pod: Pod, container: str, resource: Resourc
         changed = {container: to}
     else:
         changed = {}
-        lasting = [one.name for one in pod.in_order if one.kind is not ContainerKind.INIT and sizes[one.name]]
-        excess = sum(sizes[name] for name in lasting) - to
+        long_running = [
+            one.name for one in pod.in_order if one.kind is not ContainerKind.INIT and sizes[one.name]
+        ]
+        excess = sum(sizes[name] for name in long_running) - to
         grows = to > amounts_of(pod, None).get(resource, 0)
-        for name in sorted(lasting, key=lambda name: -sizes[name]):
+        for name in sorted(long_running, key=lambda name: -sizes[name]):
             if excess > 0 or (excess < 0 and grows):
                 changed[name] = max(min(step, sizes[name]), sizes[name] - excess)
                 excess -= sizes[name] - changed[name]

@@ -35,7 +35,7 @@ class Sparing:
         """Return the sites with the lowest cost, each with the number of devices to take before it rises."""
         costs = {site: self._cost(site) for site in sites}
         least = min(cost for cost, _ in costs.values())
-        return {site: lasting for site, (cost, lasting) in costs.items() if cost == least}
+        return {site: same_cost_count for site, (cost, same_cost_count) in costs.items() if cost == least}
 
     def cost_after(self, site: Site, taken: int) -> int:
         """Return the cost of a device at the site, after ``taken`` more devices have been taken from it."""
@@ -47,15 +47,15 @@ class Sparing:
 
     def _cost(self, site: Site, taken: int = 0) -> tuple[int, float]:
         # A device costs a pair once its area has no more devices than free partners.
-        cost, lasting = 0, inf
+        cost, same_cost_count = 0, inf
         for area in _areas(site):
             if partners := self._partners.get(area):
                 surplus = self._left[area] - taken - partners
                 if surplus > 0:
-                    lasting = min(lasting, surplus)
+                    same_cost_count = min(same_cost_count, surplus)
                 else:
                     cost += _COSTS[area[0]]
-        return cost, lasting
+        return cost, same_cost_count
 
 
 def _areas(site: Site) -> Iterator[tuple[int, str]]:

@@ -49,7 +49,7 @@ def fit_labels(
     devices = _labelled(room)
     # A resource without labels reads as unlimited, so beside it no request is known to fit.
     labels = _pack_labels(view, room, devices) if pack and not _unlabelled(room) else {}
-    labels |= _avoid_labels(Limits(view, room, devices=devices, draws_pods=bool(labels)), room, devices)
+    labels |= _avoid_labels(Limits(view, room, devices=devices, attracts_pods=bool(labels)), room, devices)
     if legacy:
         labels |= legacy_labels(room)
     return {key: str(value) for key, value in labels.items()}

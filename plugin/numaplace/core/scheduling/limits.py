@@ -29,17 +29,17 @@ class Limits:
     """The largest aligned request for each of ``devices`` and of ``COMPUTE``, in the labels' units.
 
     A limit that covers everything free becomes ``UNLIMITED``. That saves label updates, and is safe because
-    the scheduler sends no larger request anyway. ``draws_pods`` says that the node has labels that attract
+    the scheduler sends no larger request anyway. ``attracts_pods`` says that the node has labels that attract
     pods for packing. Such a node states its real limits, because its allocatable resources in the API server
     can lag.
     """
 
     def __init__(
-        self, view: NodeView, room: Room, *, devices: Sequence[ResourceName], draws_pods: bool
+        self, view: NodeView, room: Room, *, devices: Sequence[ResourceName], attracts_pods: bool
     ) -> None:
         self._room = room
         self._devices = devices
-        self._draws_pods = draws_pods
+        self._attracts_pods = attracts_pods
         self._nri = view.nri
         self._policy = None if view.policy is None else view.policy.name
         self._with_pinned_memory = room.with_pinned_memory
@@ -80,7 +80,7 @@ class Limits:
         nor is attracted to it.
         """
         room = self._room
-        if not self._draws_pods or len(room.nodes) == 1 or len(room.stocks) == 1:
+        if not self._attracts_pods or len(room.nodes) == 1 or len(room.stocks) == 1:
             return possible
         if self._policy in (PolicyName.BEST_EFFORT, PolicyName.RESTRICTED):
             # Hints of different widths merge to a hint that is not preferred, and that may hold too little.
@@ -133,7 +133,7 @@ class Limits:
             order = () if order[0] in self._in_memory_groups else self._joinable_for_memory(order)
         amount = stock.largest_aligned(order)
         # The scheduler does not know the CPUs and memory that numaplace reserves under NRI.
-        scheduler_checks = not self._draws_pods and not (self._nri and resource in COMPUTE)
+        scheduler_checks = not self._attracts_pods and not (self._nri and resource in COMPUTE)
         if amount >= stock.total_free and scheduler_checks:
             return UNLIMITED
         return _in_label_units(resource, amount)

@@ -82,8 +82,8 @@ class AdmissionLog:
         pods = change.pods
         if not pods:
             return self
-        if pods.came:
-            return AdmissionLog(frozenset(change.entries).difference(pods.came, pods.emptied))
+        if pods.added:
+            return AdmissionLog(frozenset(change.entries).difference(pods.added, pods.emptied))
         return replace(self, complete=self.complete.difference(pods.gone, pods.emptied))
 
     def admission_for(

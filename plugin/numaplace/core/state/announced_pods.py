@@ -1,6 +1,6 @@
 """Finds the pods that the API server has bound to the node, and that the kubelet may admit at any moment.
 
-A pod is *announced* when the API server first reports it on this node. It is *coming* until a later
+A pod is *announced* when the API server first reports it on this node. It is *incoming* until a later
 PodResources List shows it.
 """
 
@@ -54,15 +54,17 @@ class AnnouncedPods:
         }
         return replace(self, _listed={**self._listed, **shown})
 
-    def coming(self, specs: Specs, change: ListChange, *, moving: Collection[PodKey] = ()) -> tuple[Pod, ...]:
-        """Return the pods that no List has shown yet, and the ``moving`` ones, whose entries still change.
+    def incoming_pods(
+        self, specs: Specs, change: ListChange, *, changing_pods: Collection[PodKey] = ()
+    ) -> tuple[Pod, ...]:
+        """Return the pods that no List has shown yet, and ``changing_pods``, whose entries still change.
 
-        A pod that was listed before, and is missing now, is not coming: it has ended. The API server may not
-        have reported that yet, for example because it is unreachable.
+        A pod that was listed before, and is missing now, is not incoming: it has ended. The API server may
+        not have reported that yet, for example because it is unreachable.
         """
 
         def is_coming(key: PodKey) -> bool:
-            if change.observation is None or key in moving:
+            if change.observation is None or key in changing_pods:
                 return True
             if key not in change.entries:
                 return self._listed.get(key) != specs.pods[key].uid

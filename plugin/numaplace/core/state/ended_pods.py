@@ -59,10 +59,10 @@ class EndedPods:
         before = {pod.key: pod for pod in objects.gone}
         shrunk = {
             pod.key: pod
-            for pod in objects.came
+            for pod in objects.added
             if pod.key in before and _has_nothing_new(pod, before[pod.key])
         }
-        grown = [pod for pod in objects.came if pod.key not in shrunk]
+        grown = [pod for pod in objects.added if pod.key not in shrunk]
         replaced = {pod.key for pod in grown} | (before.keys() - shrunk.keys())
 
         # Each admission releases the resources of all ended pods. So after one, an entry that still has

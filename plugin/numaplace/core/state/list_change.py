@@ -27,7 +27,7 @@ class PodChanges:
     changed: frozenset[PodKey] = _NO_KEYS
     """The pods that are new, or whose resources have changed."""
     gone: frozenset[PodKey] = _NO_KEYS
-    came: frozenset[PodKey] = _NO_KEYS
+    added: frozenset[PodKey] = _NO_KEYS
     """The changed pods that are new, or that have more entries of their name than before."""
     emptied: frozenset[PodKey] = _NO_KEYS
     """The changed pods that have lost all their resources, which may mean that the pod was recreated."""
@@ -120,14 +120,14 @@ def _updated(old: Entries, objects: PodObjects) -> tuple[Entries, set[PodKey]]:
         left = tuple(one for one in entries.pop(gone.key) if one is not gone)
         if left:
             entries[gone.key] = left
-    for came in objects.came:
-        touched.add(came.key)
-        entries[came.key] = (*entries.get(came.key, ()), came)
+    for pod in objects.added:
+        touched.add(pod.key)
+        entries[pod.key] = (*entries.get(pod.key, ()), pod)
     return entries, touched
 
 
 def _pod_changes(old: Entries, new: Entries, touched: Iterable[PodKey]) -> PodChanges:
-    changed, gone, came, emptied = set(), set(), set(), set()
+    changed, gone, added, emptied = set(), set(), set(), set()
     for key in touched:
         before, now = old.get(key, ()), new.get(key, ())
         if not now:
@@ -135,10 +135,10 @@ def _pod_changes(old: Entries, new: Entries, touched: Iterable[PodKey]) -> PodCh
         elif not _same(before, now):
             changed.add(key)
             if len(now) > len(before):
-                came.add(key)
+                added.add(key)
             if any(map(_holds_anything, before)) and not any(map(_holds_anything, now)):
                 emptied.add(key)
-    return PodChanges(frozenset(changed), frozenset(gone), frozenset(came), frozenset(emptied))
+    return PodChanges(frozenset(changed), frozenset(gone), frozenset(added), frozenset(emptied))
 
 
 def _same(before: tuple[PodUse, ...], now: tuple[PodUse, ...]) -> bool:
@@ -157,8 +157,8 @@ def _device_changes(old: IdsByResource, new: IdsByResource) -> DeviceChanges:
         before, now = old.get(resource, NO_IDS), new.get(resource, NO_IDS)
         if before is now:
             continue
-        if came := now - before:
-            added[resource] = came
+        if new_ids := now - before:
+            added[resource] = new_ids
         if gone := before - now:
             removed[resource] = gone
     return DeviceChanges(new, added, removed)

@@ -55,9 +55,9 @@ class NodeState:
     topology: NumaTopology
     devices: Mapping[ResourceName, Mapping[DeviceId, Device]] = field(default_factory=dict)
     """The devices of the resources that numaplace serves."""
-    elsewhere: frozenset[ResourceName] = frozenset()
+    served_by_others: frozenset[ResourceName] = frozenset()
     """The resources that numaplace is configured to serve, but that another plugin serves."""
-    unasked: Mapping[ResourceName, int] = field(default_factory=dict)
+    bypass_counts: Mapping[ResourceName, int] = field(default_factory=dict)
     """For each of our resources, how many Lists since its last grant showed new allocations without a grant.
 
     Such Lists indicate that the kubelet calls another plugin for the resource.
@@ -104,22 +104,22 @@ class NodeState:
             self,
             listed=change,
             ledger=ledger,
-            unasked=self._unasked_after(change),
+            bypass_counts=self._bypass_counts_after(change),
             logs=logs,
             version=self.version + (not same),
             _memo=_Memo(self._memo.contributions),
         )
 
-    def _unasked_after(self, change: ListChange) -> Mapping[ResourceName, int]:
+    def _bypass_counts_after(self, change: ListChange) -> Mapping[ResourceName, int]:
         if self.listed.observation is None or change.is_after_restart:
             return {}
         granted = self.ledger.in_flight()
         more = {
-            name: self.unasked.get(name, 0) + 1
+            name: self.bypass_counts.get(name, 0) + 1
             for name, ids in change.devices.added.items()
             if name in self.devices and ids - granted.get(name, NO_IDS)
         }
-        return {**self.unasked, **more} if more else self.unasked
+        return {**self.bypass_counts, **more} if more else self.bypass_counts
 
     def with_devices(self, resource: ResourceName, devices: Collection[Device] | None) -> NodeState:
         """Replace the devices of one of our resources; ``None`` removes the resource."""
@@ -133,8 +133,8 @@ class NodeState:
         return self._changed(devices=others, located=located)
 
     def served_elsewhere(self, resource: ResourceName, *, elsewhere: bool) -> NodeState:
-        others = self.elsewhere - {resource}
-        return self._changed(elsewhere=others | {resource} if elsewhere else others)
+        others = self.served_by_others - {resource}
+        return self._changed(served_by_others=others | {resource} if elsewhere else others)
 
     def with_places(self, found: LocatedResources) -> NodeState:
         """Note the kinds and PCI positions that were read from the host. Known NVLink bridges are kept."""
@@ -185,9 +185,9 @@ class NodeState:
     def granted(self, resource: ResourceName, ids: Sequence[DeviceId], *, now_seconds: float) -> NodeState:
         """Note an Allocate response with these ids."""
         logs = replace(self.logs, unlisted=self.logs.unlisted.granted(resource, ids))
-        unasked = {name: count for name, count in self.unasked.items() if name != resource}
+        bypass_counts = {name: count for name, count in self.bypass_counts.items() if name != resource}
         ledger = self.ledger.granted(resource, ids, now_seconds=now_seconds, admitted=logs.admission.complete)
-        return self._changed(ledger=ledger, logs=logs, unasked=unasked)
+        return self._changed(ledger=ledger, logs=logs, bypass_counts=bypass_counts)
 
     def pod_lost(self) -> NodeState:
         """Note that a pod has ended before any List showed its devices."""
@@ -244,7 +244,7 @@ class NodeState:
             *foreign,
             *self.listed.devices.held,
             *self.ledger.in_flight(),
-            *self.devices.keys() - self.elsewhere,
+            *self.devices.keys() - self.served_by_others,
         }
 
     @property
@@ -253,26 +253,26 @@ class NodeState:
         return self.logs.admission.complete
 
     @property
-    def moving(self) -> frozenset[PodKey]:
+    def changing_pods(self) -> frozenset[PodKey]:
         """The pods that may be under admission, and whose List entries have just appeared or changed."""
-        return self.logs.stability.moving(self.listed.taken_at_seconds)
+        return self.logs.stability.changing_pods(self.listed.taken_at_seconds)
 
-    def open_until(self, resources: Collection[ResourceName], *, specs: Specs) -> float | None:
+    def may_be_admitting_until(self, resources: Collection[ResourceName], *, specs: Specs) -> float | None:
         """Return until when the kubelet may call for these resources for a listed pod; else ``None``."""
-        return self.logs.stability.open_until(
+        return self.logs.stability.may_be_admitting_until(
             self.listed, may_request=lambda pod: may_still_request(pod, resources, specs=specs)
         )
 
-    def coming(self, specs: Specs) -> tuple[Pod, ...]:
-        """Return the pods that are bound to the node, and that are not listed yet or still ``moving``."""
-        return self.logs.announced.coming(specs, self.listed, moving=self.moving)
+    def incoming_pods(self, specs: Specs) -> tuple[Pod, ...]:
+        """Return the pods that are bound to the node, and are not listed yet or among ``changing_pods``."""
+        return self.logs.announced.incoming_pods(specs, self.listed, changing_pods=self.changing_pods)
 
     @property
     def unlisted(self) -> IdsByResource:
         """The devices that are allocated in the kubelet's checkpoint, but neither listed nor in flight."""
         return self.logs.unlisted.held(self.listed.devices.held, in_flight=self.ledger.in_flight())
 
-    def unshown(self, *, but: tuple[ResourceName, Ids] | None = None) -> IdsByResource:
+    def unlisted_or_in_flight(self, *, but: tuple[ResourceName, Ids] | None = None) -> IdsByResource:
         """Return the ``unlisted`` devices and those in flight, except the devices ``but``.
 
         Use this only when the List should show all other grants: either ``but`` are the devices of the
@@ -311,7 +311,9 @@ class NodeState:
             topology=self.topology,
             allocatable=seen.allocatable,
             pods=seen.pods,
-            devices={name: known for name, known in self.devices.items() if name not in self.elsewhere},
+            devices={
+                name: known for name, known in self.devices.items() if name not in self.served_by_others
+            },
             granted=self.ledger.in_flight(),
             offered=offered or {},
             taken_at_seconds=seen.taken_at_seconds,

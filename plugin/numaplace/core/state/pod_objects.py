@@ -14,7 +14,7 @@ from numaplace.core.model.podresources import PodUse
 
 @dataclass(frozen=True, slots=True)
 class PodObjects:
-    """The pods of a List, and the objects that are ``gone`` from the List ``before``, or that ``came`` since.
+    """The pods of a List, and the objects that are ``gone`` or were ``added`` since the List ``before``.
 
     A changed pod is in both, with its old and its new object. ``by_id`` keeps each object alive, so that its
     id is not reused. A repeated object counts once.
@@ -24,7 +24,7 @@ class PodObjects:
     by_id: Mapping[int, PodUse] = field(default_factory=dict)
     before: tuple[PodUse, ...] = ()
     gone: Sequence[PodUse] = ()
-    came: Sequence[PodUse] = ()
+    added: Sequence[PodUse] = ()
 
     @property
     def distinct(self) -> bool:

@@ -146,9 +146,9 @@ class ContributionCache:
             return self.totals(objects.pods)
         for gone in objects.gone:
             self._sums.add(self._pods.pop(id(gone)), -1)
-        for came in objects.came:
-            self._pods[id(came)] = contribution_of(came)
-            self._sums.add(self._pods[id(came)], 1)
+        for pod in objects.added:
+            self._pods[id(pod)] = contribution_of(pod)
+            self._sums.add(self._pods[id(pod)], 1)
         self._objects, self._totals = objects, self._sums.totals()
         return self._totals
 

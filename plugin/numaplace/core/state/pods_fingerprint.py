@@ -70,11 +70,11 @@ def exclusive_requests(pod: Pod, *, guaranteed: bool | None = None) -> Exclusive
     """Summarise a pod. ``guaranteed`` is the QoS class that the API server reports, if known."""
     if guaranteed is None:
         guaranteed = pod.qos is QosClass.GUARANTEED
-    lasting = [container for container in pod.in_order if container.kind is not ContainerKind.INIT]
+    long_running = [container for container in pod.in_order if container.kind is not ContainerKind.INIT]
     return ExclusiveRequests(
         has_exclusive_resources(pod, guaranteed=guaranteed),
-        guaranteed and any(map(_has_cpus_or_memory, lasting)),
-        frozenset(name for container in lasting for name in container.requests if _is_extended(name)),
+        guaranteed and any(map(_has_cpus_or_memory, long_running)),
+        frozenset(name for container in long_running for name in container.requests if _is_extended(name)),
     )
 
 

@@ -1,9 +1,9 @@
 """Decides from elapsed time that a pod has finished admission.
 
 ``core.state.admission`` needs a later pod as proof, and the last pod has none. A pod therefore also counts as
-finished when its entry in the PodResources List has been unchanged for a while. ``moving`` allows
-``QUIET_SECONDS`` for that. ``open_until`` allows much longer, for callers whose mistake would harm a
-container that is waiting for a slow vendor plugin.
+finished when its entry in the PodResources List has been unchanged for a while. ``changing_pods`` allows
+``QUIET_SECONDS`` for that. ``may_be_admitting_until`` allows much longer, for callers whose mistake would
+harm a container that is waiting for a slow vendor plugin.
 """
 
 from __future__ import annotations
@@ -36,13 +36,15 @@ class StabilityLog:
             }
         )
 
-    def moving(self, taken_at_seconds: float) -> frozenset[PodKey]:
+    def changing_pods(self, taken_at_seconds: float) -> frozenset[PodKey]:
         """Return the pods whose entries changed less than ``QUIET_SECONDS`` before this time."""
         return frozenset(
             key for key, since in self._since.items() if taken_at_seconds - since < QUIET_SECONDS
         )
 
-    def open_until(self, change: ListChange, *, may_request: Callable[[PodUse], bool]) -> float | None:
+    def may_be_admitting_until(
+        self, change: ListChange, *, may_request: Callable[[PodUse], bool]
+    ) -> float | None:
         """Return until when a pod that ``may_request`` more devices may be under admission; else ``None``.
 
         A vendor plugin may respond slowly, while the kubelet has already chosen the container's NUMA nodes.

@@ -35,7 +35,7 @@ def narrowed(ledger: GrantLedger, change: ListChange, specs: Callable[[], Specs]
 
 def _suspects(grant: Grant, ledger: GrantLedger, *, change: ListChange, specs: Specs) -> frozenset[PodKey]:
     # A new pod may have the name of an admitted one.
-    new = change.pods.came | change.pods.emptied
+    new = change.pods.added | change.pods.emptied
     return frozenset(
         key
         for key in grant.suspects or (change.entries.keys() - grant.admitted) | new

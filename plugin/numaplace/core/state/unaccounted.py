@@ -22,12 +22,12 @@ def is_unaccounted(state: NodeState, specs: Specs) -> bool:
     listed = state.listed
     if listed.observation is None:
         return True
-    if any(map(has_exclusive_resources, state.logs.announced.coming(specs, listed))):
+    if any(map(has_exclusive_resources, state.logs.announced.incoming_pods(specs, listed))):
         return True
     allocatable = listed.observation.allocatable
     return any(
         not _has_all(listed.entries[key][-1], spec, allocatable)
-        for key in state.moving
+        for key in state.changing_pods
         if key in listed.entries and (spec := specs.pods.get(key)) is not None
     )
 

@@ -105,7 +105,9 @@ class NodeView:
         return cls(
             snapshot=snapshot,
             allocatable=state.observation.allocatable,
-            devices={name: known for name, known in state.devices.items() if name not in state.elsewhere},
+            devices={
+                name: known for name, known in state.devices.items() if name not in state.served_by_others
+            },
             granted=state.ledger.in_flight(),
             located=state.located,
         )

@@ -30,9 +30,9 @@ def is_aligned(pod: Pod, node: KubeletModel, snapshot: Snapshot) -> bool:
 def is_admitted(pod: Pod, node: KubeletModel, snapshot: Snapshot) -> bool:
     """Return whether the pod is listed with all that its app containers and sidecars request."""
     listed = [use for use in snapshot.pods if use.key == pod.key]
-    lasting = (one for one in pod.in_order if one.kind is not ContainerKind.INIT)
+    long_running = (one for one in pod.in_order if one.kind is not ContainerKind.INIT)
     held = Counter(next((request.total for request in seen_requests(listed)), {}))
-    return bool(listed) and held >= _managed(pod, lasting, node, snapshot)
+    return bool(listed) and held >= _managed(pod, long_running, node, snapshot)
 
 
 def holders(snapshot: Snapshot | None) -> frozenset[PodKey]:

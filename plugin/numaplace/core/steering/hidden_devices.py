@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from numaplace.core.model.device import Device
 from numaplace.core.model.mask import mask_of, union_of
 from numaplace.core.model.names import DeviceId, Ids
-from numaplace.core.steering.published_topology import HiddenNodes, is_mixed, looked_at
+from numaplace.core.steering.published_topology import HiddenNodes, considered_by_kubelet, is_mixed
 
-LOOK_SECONDS = 1.0
+DECISION_TO_CALL_SECONDS = 1.0
 """An upper bound on the time between the Topology Manager's decision and its GetPreferredAllocation call."""
 
 
@@ -55,9 +55,11 @@ class HiddenDevices:
     def changed_since(self, seconds: float) -> bool:
         return self._last.nodes > 0 and self._last.at_seconds > seconds
 
-    def looked_at(self, available: Ids, must_include: Sequence[DeviceId], size: int) -> Ids:
+    def considered_by_kubelet(self, available: Ids, must_include: Sequence[DeviceId], size: int) -> Ids:
         # Every device that is hidden now was already hidden at the last change, so that record is complete.
-        return looked_at(available, must_include, size, hidden=self._last.hidden, nodes=self._last.nodes)
+        return considered_by_kubelet(
+            available, must_include, size, hidden=self._last.hidden, nodes=self._last.nodes
+        )
 
 
 def _hidden(devices: Sequence[Device], published: Sequence[Device]) -> HiddenNodes:

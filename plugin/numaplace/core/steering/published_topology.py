@@ -95,7 +95,7 @@ def is_mixed(available: Ids, must_include: Collection[DeviceId], *, hidden: Hidd
     return not available.isdisjoint(hidden) and not available.difference(hidden).issubset(must_include)
 
 
-def looked_at(
+def considered_by_kubelet(
     available: Ids,
     must_include: Collection[DeviceId],
     size: int,

@@ -289,7 +289,7 @@ class Decider:
         names, pod = set(requester.pending), requester.pod
         if pod is not None and len(pod.in_order) > 1:
             names.update(pod.effective_limits)
-        elsewhere = self._node_state.now.elsewhere
+        elsewhere = self._node_state.now.served_by_others
         return {name: self._served[name] for name in (names & self._served.keys()) - elsewhere}
 
     async def _fallback(self, call: IncomingCall) -> tuple[DeviceId, ...]:

@@ -92,12 +92,12 @@ class Front:
             self.in_use = False
             self.changed.notify()
 
-    def listed(self, unasked: int) -> None:
+    def listed(self, bypass_count: int) -> None:
         """Update ``bypassed`` after a PodResources List.
 
-        ``unasked`` counts the Lists in which pods gained devices without a call to numaplace
-        (``NodeState.unasked``). The count at the first List is ignored, because it covers pods from before
-        the registration.
+        ``bypass_count`` counts the Lists in which pods gained devices without a call to numaplace
+        (``NodeState.bypass_counts``). The count at the first List is ignored, because it covers pods from
+        before the registration.
         """
-        self._ignored = unasked if self._ignored is None else min(self._ignored, unasked)
-        self.bypassed = unasked > self._ignored
+        self._ignored = bypass_count if self._ignored is None else min(self._ignored, bypass_count)
+        self.bypassed = bypass_count > self._ignored

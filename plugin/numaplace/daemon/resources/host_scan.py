@@ -6,7 +6,7 @@ import asyncio
 from dataclasses import dataclass
 from pathlib import Path
 
-from numaplace.adapters.host.files import Reads, noting_reads, noting_trouble
+from numaplace.adapters.host.files import Reads, collecting_read_errors, noting_reads
 from numaplace.adapters.host.scan import Scan, Source
 from numaplace.core.model.names import ResourceName
 from numaplace.util.threads import in_thread
@@ -64,13 +64,13 @@ class HostScanner:
 
     def _scan_in_thread(self) -> ScanResult:
         if self._reads is not None:
-            with noting_trouble() as trouble:
+            with collecting_read_errors() as trouble:
                 if self._last is not None and self._reads.unchanged() and not trouble:
                     return self._last
             # Some sources read certain files only once, so the first scan after a change makes extra reads.
             # Two new scans must agree before their reads are reused.
             self._last = self._reads = None
-        with noting_trouble() as trouble, noting_reads() as reads:
+        with collecting_read_errors() as trouble, noting_reads() as reads:
             result = ScanResult(self._source.scan(), self._source.watch_paths, tuple(trouble))
         # Reads are reused only after a clean scan: after a warning, a source may retry a file that has not
         # changed.

@@ -213,7 +213,7 @@ class HostSupply:
         scanned_ids = {device.id for device in scan.devices}
         self._never_seen -= scanned_ids
         # A device that the scan excludes permanently belongs to another resource, or to none.
-        others = {one.id for one in scan.left_out if not one.passing}
+        others = {one.id for one in scan.left_out if not one.transient}
         known = self._inventory.tracked.keys() | scanned_ids | others
         unseen = tuple(
             held_device(self._resource, id_, state)

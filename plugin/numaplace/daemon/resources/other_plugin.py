@@ -162,15 +162,15 @@ class Rival:
     def registered(self) -> None:
         self._registered_at = self._clock()
 
-    def listed(self, unasked: int) -> bool:
+    def listed(self, bypass_count: int) -> bool:
         """Process a PodResources List; return whether ``serves`` has changed.
 
-        ``unasked`` counts the Lists in which pods gained devices without a call to numaplace
-        (``NodeState.unasked``).
+        ``bypass_count`` counts the Lists in which pods gained devices without a call to numaplace
+        (``NodeState.bypass_counts``).
         """
         before = self.serves
         if self._clock() - self._registered_at < SETTLED_SECONDS:
-            self._ignored = unasked
-        self._ignored = min(self._ignored, unasked)
-        self.serves = unasked - self._ignored >= CERTAIN_LISTS
+            self._ignored = bypass_count
+        self._ignored = min(self._ignored, bypass_count)
+        self.serves = bypass_count - self._ignored >= CERTAIN_LISTS
         return self.serves != before

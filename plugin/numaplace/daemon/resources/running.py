@@ -26,8 +26,8 @@ from numaplace.daemon.resources.service import ResourceService
 from numaplace.daemon.resources.supply import Supply
 from numaplace.metrics.labels import FallbackReason, RegistrationResult
 from numaplace.util.errors import PeerError
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.supervise import end_tasks, supervise
-from numaplace.util.trouble_log import TroubleLog
 
 if TYPE_CHECKING:
     from numaplace.adapters.kubelet.plugin.front import FrontRegistration
@@ -71,7 +71,7 @@ class RunningResource:
         self._kubelet = context.kubelet
         self._metrics = context.metrics
         self._log = context.log
-        self._refused = TroubleLog(context.log, "registration failed; will retry", clock=time.monotonic)
+        self._refused = ProblemLog(context.log, "registration failed; will retry", clock=time.monotonic)
         self._vacancy = Vacancy(service.resource, context.others, on_change=self._served_elsewhere_changed)
         self._rival = Rival(clock=context.clock)
         self._registrar = Registrar(
@@ -125,16 +125,16 @@ class RunningResource:
         """Whether another plugin serves the resource. numaplace serves it again when that has exited."""
         return self._vacancy.taken or self._rival.serves
 
-    def listed(self, unasked: int) -> None:
+    def listed(self, bypass_count: int) -> None:
         """Check after a PodResources List whether the kubelet calls another plugin.
 
-        ``unasked`` counts the Lists in which pods gained devices without a call to numaplace
-        (``NodeState.unasked``).
+        ``bypass_count`` counts the Lists in which pods gained devices without a call to numaplace
+        (``NodeState.bypass_counts``).
         """
         if self._front is not None:
             if self.registered:
-                self._front.listed(unasked)
-        elif self._rival.listed(unasked):
+                self._front.listed(bypass_count)
+        elif self._rival.listed(bypass_count):
             self._served_elsewhere_changed()
 
     def attach(self, context: ResourceContext) -> None:

@@ -12,7 +12,7 @@ from numaplace.core.model.names import ResourceName
 from numaplace.daemon.resources.host_scan import ScanResult
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
-from numaplace.util.trouble_log import TroubleLog
+from numaplace.util.problem_log import ProblemLog
 
 
 class ScanLog:
@@ -22,11 +22,11 @@ class ScanLog:
         self._resource = resource
         self._metrics = metrics
         self._log = log
-        self._crash = TroubleLog(log, "device scan failed", clock=time.monotonic)
-        self._hang = TroubleLog(
+        self._crash = ProblemLog(log, "device scan failed", clock=time.monotonic)
+        self._hang = ProblemLog(
             log, "device scan hangs", over="device scan works again", clock=time.monotonic
         )
-        self._incomplete = TroubleLog(log, "device scan is incomplete, will retry; known devices stay",
+        self._incomplete = ProblemLog(log, "device scan is incomplete, will retry; known devices stay",
                                       over="device scan is complete again", clock=time.monotonic)  # fmt: skip
         self._logged: frozenset[LeftOut | str] = frozenset()
 

@@ -18,7 +18,7 @@ from numaplace.core.model.podresources import DeviceBlock
 from numaplace.core.placement.call import Resource
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.settings import PlacementSettings
-from numaplace.core.steering.hidden_devices import LOOK_SECONDS
+from numaplace.core.steering.hidden_devices import DECISION_TO_CALL_SECONDS
 from numaplace.daemon.preference.request import CallStart, Choose, IncomingCall
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.published import PublishedTopology
@@ -154,8 +154,8 @@ class ResourceService:
         lost = hidden.mixes(available, must_include) and self._steering.lost_alignment(self.resource)
         # The kubelet may offer more devices than its Topology Manager chose, if steering withheld their NUMA
         # node in between. Restrict the choice to that NUMA node.
-        if lost or hidden.changed_since(call.at_seconds - LOOK_SECONDS):
-            available = hidden.looked_at(available, must_include, size)
+        if lost or hidden.changed_since(call.at_seconds - DECISION_TO_CALL_SECONDS):
+            available = hidden.considered_by_kubelet(available, must_include, size)
         if unusable := self._supply.unusable.difference(must_include):
             # These devices are missing from the host, and were listed only for a pod that has now ended. The
             # kubelet does not know yet that they will be removed, so avoid them if possible.

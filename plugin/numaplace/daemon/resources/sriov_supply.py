@@ -14,8 +14,8 @@ from numaplace.core.model.names import Ids, ResourceName
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
 from numaplace.daemon.resources.host_supply import HostSupply
 from numaplace.daemon.resources.supply import allocated_ids
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.threads import in_thread
-from numaplace.util.trouble_log import TroubleLog
 
 FILES_SECONDS = 1.0
 """The timeout of a file operation. The directory is normally in memory.
@@ -44,7 +44,7 @@ class SriovSupply(HostSupply):
         self._files = files
         self._kept: Ids | None = None
         self._write_error = ""
-        self._trouble = TroubleLog(
+        self._trouble = ProblemLog(
             context.log,
             "device-info files cannot be written",
             over="device-info files can be written again",

@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.adapters.kubelet.channel import answer_of
+from numaplace.adapters.kubelet.channel import response_of
 from numaplace.core.managers.admission import (
     TOPOLOGY_AFFINITY_ERROR,
     TOPOLOGY_AFFINITY_MESSAGE,
@@ -136,7 +136,7 @@ class Admitter:
             ]
         )
         try:
-            reply = await answer_of(
+            reply = await response_of(
                 plugin.stub.GetPreferredAllocation(request, timeout=self._limits.call_seconds),
                 what=f"GetPreferredAllocation of {step.resource}",
             )
@@ -168,7 +168,7 @@ class Admitter:
         started = _now()
         request = pb.AllocateRequest(container_requests=[pb.ContainerAllocateRequest(devices_ids=step.ids)])
         try:
-            reply = await answer_of(
+            reply = await response_of(
                 plugin.stub.Allocate(request, timeout=self._limits.call_seconds),
                 what=f"Allocate of {step.resource}",
             )

@@ -24,7 +24,7 @@ from grpc import aio
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import DevicePluginStub, RegistrationServicer
-from numaplace.adapters.kubelet.channel import answer_of, unix_target
+from numaplace.adapters.kubelet.channel import response_of, unix_target
 from numaplace.adapters.kubelet.constants import VERSION
 from numaplace.core.model.names import ResourceName, is_extended_resource
 from numaplace.demo.emulator.node import Node
@@ -172,7 +172,7 @@ class PluginServer(RegistrationServicer):
         try:
             async with asyncio.timeout(self._limits.dial_seconds):
                 await channel.channel_ready()
-            client.options = await answer_of(
+            client.options = await response_of(
                 DevicePluginStub(channel).GetDevicePluginOptions(
                     pb.Empty(), timeout=self._limits.call_seconds
                 ),

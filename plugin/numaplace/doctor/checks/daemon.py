@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace import __version__
-from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.adapters.kubelet.sockets import socket_prefix
 from numaplace.doctor.checks.variables import variables
 from numaplace.doctor.facts import DaemonFact, Facts
@@ -51,7 +51,7 @@ def _unreachable(facts: Facts, seen: DaemonFact) -> Finding:
     serving = [
         resource.name
         for resource in facts.config.resources
-        if facts.folder.listeners(socket_prefix(resource.name))
+        if facts.directory.listeners(socket_prefix(resource.name))
     ]
     if serving:
         return Finding.unknown(
@@ -63,7 +63,7 @@ def _unreachable(facts: Facts, seen: DaemonFact) -> Finding:
     return Finding.warning(
         "not-running",
         "numaplace does not run on this node",
-        f"{seen.url}: {seen.text}; no socket of its resources has a listener in {facts.folder.path}",
+        f"{seen.url}: {seen.text}; no socket of its resources has a listener in {facts.directory.path}",
         "start it: systemctl start numaplace, or see kubectl -n numaplace get pods -o wide",
     )
 
@@ -100,7 +100,7 @@ def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
             "the daemon does not hold its handover locks: its next upgrade may reject pods",
             "numaplace_handover_state is unlocked",
             f"the daemon's log has the reason; it must be able to create and lock files below "
-            f"{facts.folder.path / OWN_FOLDER}",
+            f"{facts.directory.path / OWN_DIRECTORY}",
         )
 
 

@@ -37,7 +37,7 @@ _ADVICE = (
 
 def other_plugins(facts: Facts) -> Iterator[Finding]:
     for resource in (one.name for one in facts.config.resources if not _may_attach(facts, one)):
-        ours = facts.folder.listeners(socket_prefix(resource))
+        ours = facts.directory.listeners(socket_prefix(resource))
         yield from _duplicate_daemons(resource, ours)
         yield from _by_socket_name(facts, resource)
         yield from _by_devices(facts, resource, serving=bool(ours))
@@ -68,7 +68,7 @@ def _duplicate_daemons(resource: ResourceName, ours: Sequence[SocketFact]) -> It
 def _by_socket_name(facts: Facts, resource: ResourceName) -> Iterator[Finding]:
     status = facts.daemon.relay if facts.daemon is not None else None
     relayed = {one.endpoint for one in status.resources if one.resource == resource} if status else set()
-    for socket in (*facts.folder.sockets, *facts.registry.sockets):
+    for socket in (*facts.directory.sockets, *facts.registry.sockets):
         owner = plugin_at(socket.path.name, resource)
         # With KUBELET_SOCKET, NVIDIA's plugin keeps its own socket beside the kubelet's.
         if owner and socket.listening and socket.path.name not in relayed:
@@ -87,7 +87,7 @@ def _advice(facts: Facts, resource: ResourceName, owner: KnownPlugin | None = No
 
 def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Iterator[Finding]:
     known = allocatable_ids(facts, resource)
-    if known and not serving and facts.folder.sockets:
+    if known and not serving and facts.directory.sockets:
         yield Finding.problem(
             "resource-conflict",
             f"{resource}: another plugin serves it: the kubelet has healthy devices, and no numaplace "
@@ -127,7 +127,9 @@ def _held(facts: Facts, resource: ResourceName) -> set[DeviceId]:
 
 def _leftovers(facts: Facts) -> Iterator[Finding]:
     dead = [
-        one.path.name for one in facts.folder.sockets if one.error and one.path.name.startswith(_OWN_PREFIX)
+        one.path.name
+        for one in facts.directory.sockets
+        if one.error and one.path.name.startswith(_OWN_PREFIX)
     ]
     if dead:
         yield Finding.ok(
@@ -140,16 +142,16 @@ def _leftovers(facts: Facts) -> Iterator[Finding]:
 def _others(facts: Facts) -> Finding:
     others = [
         one
-        for one in (*facts.folder.sockets, *facts.registry.sockets)
+        for one in (*facts.directory.sockets, *facts.registry.sockets)
         if one.path.name != KUBELET_SOCKET and not one.path.name.startswith(_OWN_PREFIX)
     ]
     if not others:
         return Finding.ok(
-            "no-other-sockets", "no other plugin has a socket here", f"scanned {facts.folder.path}"
+            "no-other-sockets", "no other plugin has a socket here", f"scanned {facts.directory.path}"
         )
     shown = (f"{one.path.name} ({_listener(one) if one.listening else 'no listener'})" for one in others)
     return Finding.ok(
-        "other-sockets-found", f"sockets of other plugins: {listed(shown)}", f"scanned {facts.folder.path}"
+        "other-sockets-found", f"sockets of other plugins: {listed(shown)}", f"scanned {facts.directory.path}"
     )
 
 

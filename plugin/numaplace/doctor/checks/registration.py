@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from numaplace.doctor.facts import Facts, FolderFact, PathKind
+from numaplace.doctor.facts import DirectoryFact, Facts, PathKind
 from numaplace.doctor.findings import Finding
 
-_FOLDER_ADVICE = (
+_DIRECTORY_ADVICE = (
     "start the kubelet, which creates the directory; in a container mount the hostPath "
     "/var/lib/kubelet/device-plugins (the kubelet's --root-dir does not move it), or set "
     "kubelet.devicePluginDirectory"
@@ -21,33 +21,33 @@ LIFT_CONFINEMENT = (
 
 
 def registration(facts: Facts) -> Iterator[Finding]:
-    folder = facts.folder
-    if folder.kind is PathKind.DENIED:
-        yield denied(facts, f"{folder.path} cannot be read")
+    directory = facts.directory
+    if directory.kind is PathKind.DENIED:
+        yield denied(facts, f"{directory.path} cannot be read")
         return
-    if folder.kind is not PathKind.DIRECTORY:
-        what = "does not exist" if folder.kind is PathKind.MISSING else "is not a directory"
+    if directory.kind is not PathKind.DIRECTORY:
+        what = "does not exist" if directory.kind is PathKind.MISSING else "is not a directory"
         yield Finding.problem(
-            "directory-missing" if folder.kind is PathKind.MISSING else "not-a-directory",
+            "directory-missing" if directory.kind is PathKind.MISSING else "not-a-directory",
             f"the kubelet's device-plugin path {what}",
-            f"examined {folder.path}",
-            _FOLDER_ADVICE,
+            f"examined {directory.path}",
+            _DIRECTORY_ADVICE,
         )
         return
-    yield from _writable(facts, folder)
+    yield from _writable(facts, directory)
     yield _socket(facts)
 
 
-def _writable(facts: Facts, folder: FolderFact) -> Iterator[Finding]:
-    if folder.read_only:
+def _writable(facts: Facts, directory: DirectoryFact) -> Iterator[Finding]:
+    if directory.read_only:
         yield Finding.problem(
             "directory-read-only",
             "the device-plugin directory is mounted read-only: no socket can be created in it",
-            f"the file system at {folder.path} is read-only",
+            f"the file system at {directory.path} is read-only",
             "mount it read-write (readOnly: false of that volumeMount)",
         )
-    elif not folder.writable:
-        yield denied(facts, f"{folder.path} cannot be written to")
+    elif not directory.writable:
+        yield denied(facts, f"{directory.path} cannot be written to")
 
 
 def _socket(facts: Facts) -> Finding:

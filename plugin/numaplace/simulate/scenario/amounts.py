@@ -29,7 +29,7 @@ def read_amounts(
             continue
         keys.done.add(name)
         amounts[resource] = keys.read(Leaf(_kind_of(resource, size)), node, name=name, default=0)
-    keys.refuse_rest(also=also)
+    keys.reject_unknown_keys(also=also)
     return amounts
 
 

@@ -100,7 +100,7 @@ def read_kubelet(
     if found.path != ("kubeletconfig",):
         keys.known.extend(_KEYS)
         keys.pass_over(KUBELET_CONFIGURATION)
-        keys.refuse_rest()
+        keys.reject_unknown_keys()
     if problems.total > before:
         return ScenarioKubelet(minor=minor)
     settings, reservation = replace(settings_of(document), minor=minor), reservation_of(document)
@@ -169,7 +169,7 @@ def _check(document: Mapping[str, Any], keys: Keys, flagged: Mapping[str, str], 
                 entry = Keys(node, keys.path(name), keys.problems)
                 entry.take("numaNode")
                 entry.take("limits", required="a mapping such as {memory: 1Gi}")
-                entry.refuse_rest()
+                entry.reject_unknown_keys()
 
 
 def _source_notes(found: Found, settings: KubeletSettings, where: str, *, line: str) -> Iterator[str]:

@@ -90,7 +90,7 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
     running = tuple(read_running(keys, machine))
     shares = tuple(read_shares(keys, machine.ids))
     steps, step_notes = read_steps(keys, machine.devices, running=running, manifests=manifests)
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     pods = [entry.pod for entry in (*running, *steps) if isinstance(entry, Running | Create)]
     arriving = [step.pod for step in steps if isinstance(step, Create)]
     if (gate := pod_level_gate(settings)) and (pod := next((pod for pod in arriving if pod.pod_level), None)):

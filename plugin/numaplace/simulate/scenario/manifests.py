@@ -286,7 +286,7 @@ def _read_workload(kind: str, keys: Keys, *, namespace: str, notes: list[str]) -
         return None
     for other in ("apiVersion", "kind", "status"):
         keys.take(other)
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     ordinals = owner.mapping("ordinals") if kind == "StatefulSet" else None
     return replace(workload, first_ordinal=0 if ordinals is None else ordinals.value("start", COUNT, 0))
 

@@ -56,7 +56,7 @@ def read_machine(keys: Keys) -> tuple[Machine, tuple[str, ...]]:
         groups = _read_cpu_groups(topology, nodes)
     devices, rdma_names, notes = _read_devices(keys, [node.id for node in nodes])
     links = _read_links(keys, devices)
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     return Machine(nodes, distances, groups, devices, rdma_names, links), notes
 
 
@@ -156,7 +156,7 @@ def _read_cpu_groups(keys: Keys, nodes: tuple[NumaNode, ...]) -> CpuGroups:
         for what, owner in (("NUMA node", node_of), ("socket", socket_of)):
             if len({owner.get(cpu) for cpu in siblings}) > 1:
                 keys.problem(f"the CPUs of a core are not on one {what}", name=f"cores[{number}]")
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     return CpuGroups(sockets, uncore, cores)
 
 
@@ -210,7 +210,7 @@ def _read_devices(
             if id_ in of_resource:
                 one.problem(f'{resource} has a duplicate device "{id_}"', name="ids")
             of_resource[id_] = Device(id_, nodes, group, healthy, pci_path=path, kind=kind)
-        one.refuse_rest()
+        one.reject_unknown_keys()
     notes = tuple(
         f"{entry.where}: {entry.key}: {resource} has a pciPath but forms no pairs: "
         "add kind: gpu, nic or other"
@@ -239,7 +239,7 @@ def _read_links(
             )
         else:
             links.setdefault(resource, {}).update({frozenset(pair): count for pair in combinations(ids, 2)})
-        one.refuse_rest()
+        one.reject_unknown_keys()
     return links
 
 

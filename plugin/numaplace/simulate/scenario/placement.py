@@ -47,7 +47,7 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     valid = keys.problems.total == before
     given = keys.take("enforcement") is not None
     enforcement = keys.value("enforcement", _ENFORCEMENT, Enforcement.OFF)
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     if not valid:
         return scenario
     states_closest = "prefer_closest" in top_level

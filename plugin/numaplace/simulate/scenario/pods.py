@@ -66,7 +66,7 @@ def read_spec(
     pod_level, pod_requests = _read_pod_resources(spec, (*init, *containers))
     overhead = spec.mapping("overhead")
     spec.pass_over(frozenset(spec.section.entries) if stored else POD_SPEC)
-    spec.refuse_rest()
+    spec.reject_unknown_keys()
     _check_names(spec, [container.name for container in (*init, *containers)])
     pod = Pod(
         uid=PodUid(""),

@@ -79,7 +79,7 @@ def _read_held(keys: Keys, checks: _Checks) -> Held:
     checks.cpus(keys, cpus)
     memory = tuple(block for one in keys.mappings("memory") for block in _read_memory(one, checks))
     devices = _read_devices(keys, checks)
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     return Held(container, cpus, memory, devices)
 
 

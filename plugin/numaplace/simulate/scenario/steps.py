@@ -77,7 +77,7 @@ class _History:
             self.create([keys])
             return
         nodes = {kind: node for kind in KINDS if (node := keys.take(kind)) is not None}
-        keys.refuse_rest()
+        keys.reject_unknown_keys()
         if len(nodes) != 1:
             keys.problem(f"a step must have exactly one of {', '.join(KINDS)}")
             return
@@ -173,5 +173,5 @@ def _read_health(keys: Keys, ids: Mapping[ResourceName, frozenset[str]], *, heal
         for id_ in named:
             if resource and id_ not in ids[resource]:
                 keys.problem(f'{resource} has no device "{id_}"', name="ids")
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     return Health(resource, named, healthy)

@@ -105,8 +105,11 @@ class PreferredPlugin:
             resource, node.hardware(name).values(), known=node.located[name].bridges.known
         ):
             sets = self._with_vendors(learn_bridges(name, gpus))
-            there = node.located[name]
-            node.located = {**node.located, name: replace(there, bridges=there.bridges.learned(gpus, sets))}
+            located = node.located[name]
+            node.located = {
+                **node.located,
+                name: replace(located, bridges=located.bridges.learned(gpus, sets)),
+            }
 
     def _with_vendors(self, steps: Generator[PreferredCall, Any, _T]) -> _T:
         """Make the calls that the steps yield, and return their result. ``None`` is no preference."""

@@ -321,5 +321,5 @@ def _is_separated(step: Step, result: StepResult) -> bool:
     """
     if not (isinstance(step, Create) and isinstance(result, Created)) or len(result.containers) < 2:
         return False
-    lasting = {one.name for one in step.pod.in_order if one.kind is not ContainerKind.INIT}
-    return are_separated(mask_of(one.numa_nodes) for one in result.containers if one.name in lasting)
+    long_running = {one.name for one in step.pod.in_order if one.kind is not ContainerKind.INIT}
+    return are_separated(mask_of(one.numa_nodes) for one in result.containers if one.name in long_running)

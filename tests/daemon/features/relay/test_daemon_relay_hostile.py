@@ -19,7 +19,7 @@ from doctor.doctor_site import Patient
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
-from numaplace.daemon.features.relay.report import Trouble
+from numaplace.daemon.features.relay.report import VendorProblem
 from personas import NVIDIA, SMARTER, SQUAT, SRIOV, Persona
 from relay_site import QUICK, SILENT_SECONDS, RelaySite, relay_site, soon
 
@@ -50,7 +50,7 @@ async def floods(relay: RelaySite) -> None:
     await plugin(relay)
     requests = [{"resource_name": HOSTILE}] * 50
     flood = [asyncio.ensure_future(relay.register(*requests)) for _ in range(4)]
-    await soon(lambda: relay.served.log.events(f"a vendor's device plugin {Trouble.FLOOD.value}"))
+    await soon(lambda: relay.served.log.events(f"a vendor's device plugin {VendorProblem.FLOOD.value}"))
     for one in flood:
         one.cancel()
     await asyncio.gather(*flood, return_exceptions=True)
@@ -152,18 +152,18 @@ def wrong(name: str, shown: str, **request: object) -> Case:
         await register(relay, **request)
 
     act.__name__ = name
-    return Case(act, Trouble.MALFORMED.value, shown)
+    return Case(act, VendorProblem.MALFORMED.value, shown)
 
 
 CASES = (
-    Case(floods, Trouble.FLOOD.value, Trouble.FLOOD.value),
-    Case(sends_20_mib, Trouble.LIST_REFUSED.value, "the kubelet's limit is 4194304"),
-    Case(repeats_ids, Trouble.LIST_REPAIRED.value, "duplicate ids"),
-    Case(hangs, Trouble.HANGS.value, "does not respond", "plugin-unresponsive"),
-    Case(never_answers_allocate, Trouble.SLOW.value, Trouble.SLOW.value),
+    Case(floods, VendorProblem.FLOOD.value, VendorProblem.FLOOD.value),
+    Case(sends_20_mib, VendorProblem.LIST_REFUSED.value, "the kubelet's limit is 4194304"),
+    Case(repeats_ids, VendorProblem.LIST_REPAIRED.value, "duplicate ids"),
+    Case(hangs, VendorProblem.HANGS.value, "does not respond", "plugin-unresponsive"),
+    Case(never_answers_allocate, VendorProblem.SLOW.value, VendorProblem.SLOW.value),
     Case(takes_another_ones_name, "is parked", "when the other exits", "registration-parked"),
-    Case(changes_its_options, Trouble.OPTIONS.value, "other options"),
-    Case(belongs_to_another_user, Trouble.UNREACHABLE.value, "user 65534 listens there"),
+    Case(changes_its_options, VendorProblem.OPTIONS.value, "other options"),
+    Case(belongs_to_another_user, VendorProblem.UNREACHABLE.value, "user 65534 listens there"),
     wrong("has_another_version", "version 'v1alpha1'", version="v1alpha1"),
     wrong("leads_out_of_the_folder", "endpoint '../kubelet.sock'", endpoint="../kubelet.sock"),
     wrong("has_a_name_that_is_none", "resource name 'a b/c'", resource_name="a b/c"),

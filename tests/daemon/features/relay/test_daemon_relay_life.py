@@ -15,7 +15,7 @@ from cluster_site import NODE, connected, known
 from daemon_site import GPU, http_anywhere, pod, total
 from forked_daemon import forked_daemon
 from numaplace.adapters.kubelet.channel import new_server, serving
-from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.daemon.features.relay.times import RelayTimes
 from personas import AMD, NVIDIA, SQUAT, SRIOV, Persona
 from relay_site import QUICK, SPREAD, relay_site, soon
@@ -34,7 +34,7 @@ async def relay(site):
 async def in_kubelet_directory(relay, vendor, *, redirected=False):
     """Start a plugin that registers with the kubelet or, ``redirected`` by KUBELET_SOCKET, with the relay."""
     directory = relay.site.kubelet.device_plugins_dir
-    socket = directory / OWN_FOLDER / "kubelet.sock" if redirected else None
+    socket = directory / OWN_DIRECTORY / "kubelet.sock" if redirected else None
     if redirected:
         await soon(socket.is_socket)
     plugin = Persona(vendor, directory, vendor.devices(SPREAD), kubelet_socket=socket)
@@ -356,7 +356,7 @@ async def test_a_plugin_of_the_registry_is_remembered(relay):
 
 
 async def test_a_plugin_with_kubelet_socket_whose_volume_is_redirected_as_well(relay):
-    socket = relay.directory / OWN_FOLDER / "kubelet.sock"
+    socket = relay.directory / OWN_DIRECTORY / "kubelet.sock"
     async with relay.serving(NVIDIA):
         await soon(socket.is_socket)
         await relay.vendor(NVIDIA, kubelet_socket=socket)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from daemon_site import RecordedLog
 from numaplace.core.model.names import ResourceName
 from numaplace.core.steering.decision import Reason, Refusal, SteeringDecision
-from numaplace.daemon.features.steering.report import Passing, SteeringReport
+from numaplace.daemon.features.steering.report import SteeringReport, TransientCause
 from numaplace.metrics.labels import SteeringFailure
 from numaplace.metrics.metrics import Metrics
 
@@ -21,7 +21,7 @@ def test_only_a_change_of_lasting_reasons_is_told():
     log = SteeringReport(recorded, Metrics(version="test", clock=float).steering)
     steers = SteeringDecision(withheld={GPU: 0b1})
     for decision in (
-        refused(Reason.STATE_UNKNOWN, what=Passing.NO_LIST),
+        refused(Reason.STATE_UNKNOWN, what=TransientCause.NO_LIST),
         refused(Reason.KUBELET_STARTED),
         refused(Reason.SEVERAL_SIZES),
         refused(Reason.UNDER_ADMISSION),

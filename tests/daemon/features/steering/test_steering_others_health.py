@@ -40,7 +40,7 @@ def followed(*declared, trusted=True, policy=PolicyName.BEST_EFFORT, seen=(), re
     observation = Observation(pods, Allocatable(devices=devices), 1.0)
     context = SteeringContext(
         dict,
-        SimpleNamespace(now=SimpleNamespace(observation=observation, moving=frozenset())),
+        SimpleNamespace(now=SimpleNamespace(observation=observation, changing_pods=frozenset())),
         SimpleNamespace(follow_allocatable=lambda *, on: told.append(on)),
         None,
         report=None,

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import pytest
 from daemon_site import GPU, VF, pod, until
 from numaplace.core.state.ledger import GRANT_GRACE_SECONDS
-from numaplace.core.steering.hidden_devices import LOOK_SECONDS
+from numaplace.core.steering.hidden_devices import DECISION_TO_CALL_SECONDS
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.demo.emulator.admission import Admitter
 from steering_site import hidden, home, placed, published, quiet, quiet_lists, reasons, steered, steering_site
@@ -170,7 +170,7 @@ async def test_a_set_that_came_under_a_container_is_noticed(root, held_up):
         await looked.wait()
         await withhold_first_node(served)
         await until(lambda: hidden(site, VF) == {0})
-        served.clock.skip(LOOK_SECONDS)
+        served.clock.skip(DECISION_TO_CALL_SECONDS)
         go.set()
         assert home(site, await coming) == {0}
         assert served.count("numaplace_steering_failures_total", reason="alignment") == 1

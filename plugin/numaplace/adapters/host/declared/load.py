@@ -82,7 +82,7 @@ def _devices(keys: Keys) -> Iterator[Device]:
         elif device.id:
             first[device.id] = f"{one.place('id')}: {one.path('id')}"
         yield device
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
 
 
 def _device(keys: Keys) -> Device:
@@ -106,7 +106,7 @@ def _device(keys: Keys) -> Device:
             annotations=keys.texts("annotations", _QUOTED_TEXT),
         ),
     )
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     return device
 
 
@@ -126,12 +126,12 @@ def _device_nodes(keys: Keys) -> Iterator[DeviceNode]:
         elif (one := keys.open(name, item)) is not None:
             paths = _host_and_container(one)
             yield DeviceNode(*paths, one.value("permissions", _PERMISSIONS, "rw"))
-            one.refuse_rest()
+            one.reject_unknown_keys()
 
 
 def _mount(keys: Keys) -> Mount:
     mount = Mount(*_host_and_container(keys), keys.value("readOnly", BOOL, default=True))
-    keys.refuse_rest()
+    keys.reject_unknown_keys()
     return mount
 
 

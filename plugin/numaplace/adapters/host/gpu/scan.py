@@ -48,8 +48,8 @@ class GpuSource:
             why_not = self._why_not(function)
             units = why_not or self._vendor.units(function, self._host)
             if isinstance(units, str):
-                passing = not why_not or not function.driver
-                left_out.append(LeftOut(function.address, units, passing=passing))
+                transient = not why_not or not function.driver
+                left_out.append(LeftOut(function.address, units, transient=transient))
                 continue
             place = self._places.path_of(function.address, physfn=function.physfn)
             node = self._places.node_of(function.address, function.numa_node)

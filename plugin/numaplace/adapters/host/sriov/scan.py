@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from numaplace.adapters.host.files import existing_directories, noting_trouble
+from numaplace.adapters.host.files import collecting_read_errors, existing_directories
 from numaplace.adapters.host.host_routes import default_route_carriers, may_carry_routes
 from numaplace.adapters.host.numa import NumaCheck
 from numaplace.adapters.host.pci import PciBus, PciFunction
@@ -60,7 +60,7 @@ class SriovSource:
         functions = tuple(self._bus.functions(classes=(NETWORK_CLASS,), all_vfs=True))
         self._pfs = self._read_pfs(functions)
         self._had_vfs.update(function.address for function in functions if function.numvfs)
-        with noting_trouble() as errors:
+        with collecting_read_errors() as errors:
             self._uplinks = default_route_carriers(self._roots)
         # The routes can be mounted and still unreadable, as under SELinux.
         self._routes_error = next(iter(errors), "")
@@ -116,19 +116,19 @@ class SriovSource:
                 function.address, "a PF whose VFs were removed: restart numaplace to offer it whole"
             )
         if not function.driver:
-            return LeftOut(card.address, "no driver is bound", passing=True)
+            return LeftOut(card.address, "no driver is bound", transient=True)
         selectors = self._selection.selected_by(card)
         if selectors == NOT_REQUESTED:
             # NOT_REQUESTED suggests wholeCards. That would not help for a card that the host needs.
             return LeftOut(card.address, self._needed_by_host(card) or NOT_REQUESTED)
         if isinstance(selectors, str):
             # The mismatch may be transient: the PF's network device may be in a pod, which hides its name.
-            return LeftOut(card.address, selectors, passing=card.function.is_vf and not card.pf.names)
+            return LeftOut(card.address, selectors, transient=card.function.is_vf and not card.pf.names)
         if reason := self._needed_by_host(card):
             return LeftOut(card.address, reason)
         edits = edits_of(card, selectors, resource=self._resource, devfs=self._roots.devfs)
         if isinstance(edits, str):
-            return LeftOut(card.address, edits, passing=True)
+            return LeftOut(card.address, edits, transient=True)
         return Device(
             id=DeviceId(card.address),
             nodes=numa.nodes(card.address, (self._places.node_of(card.address, function.numa_node),)),

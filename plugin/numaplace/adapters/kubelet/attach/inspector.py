@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from numaplace.adapters.kubelet.attach.registrations import CALL_SECONDS, ask_options
+from numaplace.adapters.kubelet.attach.registrations import CALL_SECONDS, check_plugin_responds
 from numaplace.adapters.kubelet.attach_records import AttachRecord
 from numaplace.adapters.kubelet.checkpoint import registered_devices
 from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets, socket_owners
@@ -155,7 +155,7 @@ def suspected_plugins(
 async def _is_device_plugin(socket: Path) -> bool:
     try:
         async with patient_timeout(UNKNOWN_SOCKET_SECONDS):
-            await ask_options(socket, timeout_seconds=CALL_SECONDS)
+            await check_plugin_responds(socket, timeout_seconds=CALL_SECONDS)
     except (PeerError, OSError):
         return False
     return True

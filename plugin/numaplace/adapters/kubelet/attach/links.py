@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.adapters.kubelet.sockets import socket_prefix
 from numaplace.core.model.names import ResourceName
 
@@ -31,7 +31,7 @@ class Links:
     resource: ResourceName
 
     def create(self, socket: Path) -> Path:
-        link = self.directory / OWN_FOLDER / f"{socket_prefix(self.resource)}{secrets.token_hex(4)}.link"
+        link = self.directory / OWN_DIRECTORY / f"{socket_prefix(self.resource)}{secrets.token_hex(4)}.link"
         link.parent.mkdir(mode=0o700, exist_ok=True)
         link.symlink_to(self._target(socket))
         return link
@@ -56,8 +56,8 @@ class Links:
                     link.unlink()
 
     def _all(self) -> list[Path]:
-        return list((self.directory / OWN_FOLDER).glob(f"{socket_prefix(self.resource)}*.link"))
+        return list((self.directory / OWN_DIRECTORY).glob(f"{socket_prefix(self.resource)}*.link"))
 
     def _target(self, socket: Path) -> Path:
         """Return a relative path, because the kubelet may see the directory at another path."""
-        return Path(os.path.relpath(socket, self.directory / OWN_FOLDER))
+        return Path(os.path.relpath(socket, self.directory / OWN_DIRECTORY))

@@ -18,8 +18,8 @@ import grpc
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
-from numaplace.adapters.kubelet.channel import answer_of, new_server, open_channel, serving, unix_target
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, VERSION
+from numaplace.adapters.kubelet.channel import new_server, open_channel, response_of, serving, unix_target
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_DIRECTORY, VERSION
 from numaplace.adapters.kubelet.sockets import (
     SocketIdentity,
     foreign_listener,
@@ -58,7 +58,7 @@ class Registrations:
         request = pb.RegisterRequest(version=VERSION, endpoint=endpoint, resource_name=self.resource)
         async with open_channel(kubelet_socket) as channel:
             call = rpc.RegistrationStub(channel).Register(request, timeout=timeout_seconds)
-            await answer_of(call, what=f"Register {self.resource} at {kubelet_socket}")
+            await response_of(call, what=f"Register {self.resource} at {kubelet_socket}")
 
     async def clear_client(self) -> None:
         """Clear the kubelet's current client for the resource, by a registration that fails.
@@ -92,7 +92,7 @@ class Registrations:
         handler: grpc.RpcMethodHandler[bytes, bytes] = grpc.unary_unary_rpc_method_handler(empty_options)
         methods = {"GetDevicePluginOptions": handler}
         server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(service, methods),))
-        socket = self.directory / OWN_FOLDER / f"brief-{secrets.token_hex(4)}.sock"
+        socket = self.directory / OWN_DIRECTORY / f"brief-{secrets.token_hex(4)}.sock"
         socket.parent.mkdir(mode=0o700, exist_ok=True)
         try:
             server.add_insecure_port(unix_target(socket))
@@ -107,11 +107,11 @@ class Registrations:
         await asyncio.sleep(SETTLE_SECONDS)
 
 
-async def ask_options(socket: Path, *, timeout_seconds: float) -> None:
+async def check_plugin_responds(socket: Path, *, timeout_seconds: float) -> None:
     """Raise ``PeerError`` unless a trusted device plugin responds at the socket."""
     if refusal := foreign_listener(socket):
         raise PeerError(f"{socket.name}: {refusal}", code="UNAVAILABLE")
     with reachable_path(socket) as reachable:
         async with open_channel(reachable) as channel:
             call = rpc.DevicePluginStub(channel).GetDevicePluginOptions(pb.Empty(), timeout=timeout_seconds)
-            await answer_of(call, what=f"GetDevicePluginOptions at {socket.name}")
+            await response_of(call, what=f"GetDevicePluginOptions at {socket.name}")

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from numaplace.adapters.kubelet.attach.inspector import POLL_SECONDS, Inspector
 from numaplace.adapters.kubelet.attach.links import Links
-from numaplace.adapters.kubelet.attach.registrations import CALL_SECONDS, Registrations, ask_options
+from numaplace.adapters.kubelet.attach.registrations import CALL_SECONDS, Registrations, check_plugin_responds
 from numaplace.adapters.kubelet.attach_records import (
     AttachRecord,
     RecordFile,
@@ -117,7 +117,7 @@ class WayBack:
 
     async def _hand_back(self) -> None:
         # Check the plugin first, because the kubelet would wait for an unresponsive one without a timeout.
-        await ask_options(self.plugin_socket, timeout_seconds=CALL_SECONDS)
+        await check_plugin_responds(self.plugin_socket, timeout_seconds=CALL_SECONDS)
         # Register a link to the socket, because kubelet 1.37 drops a plugin whose own path is registered
         # twice.
         await self._kubelet.register(Links(self._directory, self._record.resource).to(self.plugin_socket))

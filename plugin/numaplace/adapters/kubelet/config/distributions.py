@@ -14,7 +14,7 @@ USUAL_ROOT = "/var/lib/kubelet"
 class Distribution:
     """A Kubernetes distribution, which is recognised by the path ``marker`` on its nodes.
 
-    ``change`` tells the user how to change a setting of the kubelet. ``file`` and ``folder`` are the
+    ``change`` tells the user how to change a setting of the kubelet. ``file`` and ``directory`` are the
     kubelet's configuration file and drop-in directory. They are needed where no command line shows them, for
     example because the kubelet is embedded in another program. ``root`` is the kubelet's ``--root-dir``,
     which contains the sockets of its APIs.
@@ -24,19 +24,19 @@ class Distribution:
     marker: str
     change: str
     file: str = ""
-    folder: str = ""
+    directory: str = ""
     root: str = USUAL_ROOT
 
 
 def _rancher(name: str) -> Distribution:
-    folder = f"/var/lib/rancher/{name}/agent/etc/kubelet.conf.d"
+    directory = f"/var/lib/rancher/{name}/agent/etc/kubelet.conf.d"
     service = "k3s or k3s-agent" if name == "k3s" else "rke2-server or rke2-agent"
     return Distribution(
         {"k3s": "K3s", "rke2": "RKE2"}[name],
         f"/var/lib/rancher/{name}/agent",
-        f"write it with kind: KubeletConfiguration into {folder}/90-numa.conf, then: systemctl restart "
+        f"write it with kind: KubeletConfiguration into {directory}/90-numa.conf, then: systemctl restart "
         f"{service}",
-        folder=folder,
+        directory=directory,
     )
 
 
@@ -89,7 +89,7 @@ DISTRIBUTIONS = (
         "/etc/eks",
         "set it under spec.kubelet.config of the NodeConfig in the node group's user data; new nodes have it",
         file="/etc/kubernetes/kubelet/config.json",
-        folder="/etc/kubernetes/kubelet/config.json.d",
+        directory="/etc/kubernetes/kubelet/config.json.d",
     ),
     Distribution(
         "kOps",

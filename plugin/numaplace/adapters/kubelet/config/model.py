@@ -49,7 +49,7 @@ class KnownKubelet:
     """What is known about the kubelet: its settings, their ``source``, and its version.
 
     - If ``settings`` is ``None``, ``problem`` says why, as a clause for a message.
-    - ``passing`` means that the problem may be transient, such as a server that did not respond. If there are
+    - ``transient`` means that the problem may not last, such as a server that did not respond. If there are
       settings nevertheless, they come from the file, and are used until configz responds.
     - ``version`` is empty if no source reports it. If ``version_problem`` gives a reason, a later attempt may
       find the version.
@@ -62,7 +62,7 @@ class KnownKubelet:
     settings: KubeletSettings | None = None
     source: str = ""
     problem: str = ""
-    passing: bool = False
+    transient: bool = False
     version: str = ""
     version_problem: str = ""
     differences: str = ""

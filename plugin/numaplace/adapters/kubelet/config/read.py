@@ -140,10 +140,10 @@ class _InvalidFileError(Exception):
     """A file exists but is not a KubeletConfiguration. The message is a phrase that names the file."""
 
 
-def look_at_kubelet(
+def read_kubelet_config(
     *,
     file: Path | None,
-    folder: Path | None,
+    directory: Path | None,
     procfs: Path,
     socket: Path | None = None,
     usual_file: Path = USUAL_FILE,
@@ -162,12 +162,12 @@ def look_at_kubelet(
     kubelet, such as that of K3s, are read there.
     """
     pid = 0 if socket is None else listener(socket)
-    fact = _read_configuration(file, folder, procfs=procfs, usual_file=usual_file, pid=pid, root=root)
+    fact = _read_configuration(file, directory, procfs=procfs, usual_file=usual_file, pid=pid, root=root)
     return fact if socket is None else replace(fact, changed=_changed_since(socket, fact.sources))
 
 
 def _read_configuration(
-    file: Path | None, folder: Path | None, *, procfs: Path, usual_file: Path, pid: int, root: Path | None
+    file: Path | None, directory: Path | None, *, procfs: Path, usual_file: Path, pid: int, root: Path | None
 ) -> KubeletFact:
     process, flags = _running_kubelet(procfs, file, pid)
     embedded: Sequence[str] = ()
@@ -175,8 +175,8 @@ def _read_configuration(
         words, embedded = embedded_flags(root)
         flags = parse_flags(words)
     named = file or _host_path(flags.get("config"), process)
-    folder = folder or _host_path(flags.get("config-dir"), process)
-    if named is None and process is None and (usual_file.exists() or not (folder or embedded)):
+    directory = directory or _host_path(flags.get("config-dir"), process)
+    if named is None and process is None and (usual_file.exists() or not (directory or embedded)):
         named = usual_file
     sources: list[str] = []
     document: dict[str, Any] = {}
@@ -188,7 +188,7 @@ def _read_configuration(
                 return KubeletFact(problem=f"{named} cannot be read from here")
             document, partial, memory_known = found.completed, found.partial, found.memory_known
             sources.append(str(named))
-        for dropin in () if folder is None else sorted(islice(folder.rglob("*.conf"), MAX_DROP_INS)):
+        for dropin in () if directory is None else sorted(islice(directory.rglob("*.conf"), MAX_DROP_INS)):
             patch = _load(dropin, follow=process is None)
             document = merge_patch(document, patch.stated if patch else {})
             sources.append(str(dropin))

@@ -24,14 +24,14 @@ _ANSWER = re.compile(r"Kubernetes (v\d\S*)", re.ASCII)
 
 
 def running_version(socket: Path, *, procfs: Path, listener: Callable[[Path], int] = trusted_listener) -> str:
-    """Call ``ask_version``, but return an empty string after a timeout, for a caller that cannot retry."""
+    """Call ``query_version``, but return an empty string after a timeout, for a caller that cannot retry."""
     try:
-        return ask_version(socket, procfs=procfs, listener=listener)
+        return query_version(socket, procfs=procfs, listener=listener)
     except TimeoutError:
         return ""
 
 
-def ask_version(socket: Path, *, procfs: Path, listener: Callable[[Path], int] = trusted_listener) -> str:
+def query_version(socket: Path, *, procfs: Path, listener: Callable[[Path], int] = trusted_listener) -> str:
     """Return the version of the kubelet that listens at the socket; empty if its process is not visible.
 
     This executes the binary of the running process, even if an upgrade has since replaced the file at its

@@ -35,7 +35,7 @@ from dataclasses import dataclass
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
-from numaplace.adapters.kubelet.channel import answer_of
+from numaplace.adapters.kubelet.channel import response_of
 from numaplace.adapters.kubelet.constants import VERSION
 from numaplace.adapters.kubelet.plugin.server import PluginServer, socket_path
 from numaplace.adapters.kubelet.plugin.service import ErrorCallback, PluginHandler
@@ -323,7 +323,7 @@ class Registrar:
             call = rpc.RegistrationStub(channel).Register(
                 request, timeout=self._times.register_timeout_seconds
             )
-            await answer_of(call, what=f"Register {self._handler.resource} at {self._watch.kubelet_path}")
+            await response_of(call, what=f"Register {self._handler.resource} at {self._watch.kubelet_path}")
 
     def _why_lost(self, server: PluginServer, kubelet: SocketIdentity, stream_due_at: float) -> str | None:
         """Return why the server must be replaced and registered again; ``None`` while it is in use."""

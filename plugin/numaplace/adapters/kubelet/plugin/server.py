@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from numaplace.adapters.kubelet.channel import new_server, start_server, to_the_end, unix_target
-from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.adapters.kubelet.plugin.service import (
     QUIET_SECONDS,
     DevicePluginService,
@@ -35,7 +35,7 @@ def socket_path(directory: Path, resource: ResourceName) -> Path:
 
 def _staging_path(path: Path) -> Path:
     """Return the socket's path in numaplace's subdirectory, which a starting kubelet does not clear."""
-    return path.parent / OWN_FOLDER / path.name
+    return path.parent / OWN_DIRECTORY / path.name
 
 
 class PluginServer:

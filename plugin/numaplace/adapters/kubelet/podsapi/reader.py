@@ -85,7 +85,7 @@ class PodsReader:
     def listed(self, change: ListChange) -> None:
         """Apply a new List. Forget a spec if its namespace and name may now belong to another pod."""
         before, self._listed = self._listed, frozenset(change.entries)
-        replaced = change.pods.gone | change.pods.emptied | (change.pods.came & before)
+        replaced = change.pods.gone | change.pods.emptied | (change.pods.added & before)
         self._found = _without(self._found, replaced)
         self._replaced_since_sent |= replaced
         self._not_found -= replaced

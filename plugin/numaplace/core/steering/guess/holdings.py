@@ -58,19 +58,19 @@ class PossibleHoldings:
 
 
 def possible_holdings(
-    snapshot: Snapshot, able: Iterable[PodUse], resource: ResourceName, ids: Iterable[DeviceId]
+    snapshot: Snapshot, possible_pods: Iterable[PodUse], resource: ResourceName, ids: Iterable[DeviceId]
 ) -> tuple[PossibleHoldings, ...]:
     """Return the possible holdings after a grant of ``ids``, likeliest first. There is at least one.
 
-    The snapshot must already count the grant. ``able`` are the pods that may have requested the resource
-    (``AdmissionLog.admission_for``), as they were listed before the grant.
+    The snapshot must already count the grant. ``possible_pods`` are the pods that may have requested the
+    resource (``AdmissionLog.admission_for``), as they were listed before the grant.
     """
     granted = {resource: _by_mask(snapshot, resource, frozenset(ids))}
     mask = 0
     for one in granted[resource]:
         mask |= one
     found = [PossibleHoldings(granted, mask)]
-    for pod in able:
+    for pod in possible_pods:
         container = _container_in_progress(pod, resource)
         if container is not None:
             held = _counted(snapshot, container)
@@ -203,13 +203,13 @@ def _needed_by_next_container(holdings: PossibleHoldings, units: Sequence[Reques
     return of_init_container.union(*(_still_needed(holdings, unit.total) for unit in reusing))
 
 
-def may_have_more_containers(node: KubeletModel, able: Iterable[PodUse]) -> bool:
+def may_have_more_containers(node: KubeletModel, possible_pods: Iterable[PodUse]) -> bool:
     """Return whether the pod's affinity may be in use for longer than this container's admission.
 
     Under the scope ``pod``, one affinity is fixed for all containers. Until they all have their devices, no
     device that they may get must lose its topology. Init containers are not listed, but later containers
-    reuse their devices. ``able`` are the pods that may have caused the call. If there are none, the pod is
-    unknown, and may have more containers.
+    reuse their devices. ``possible_pods`` are the pods that may have caused the call. If there are none, the
+    pod is unknown, and may have more containers.
     """
-    entries = tuple(able)
+    entries = tuple(possible_pods)
     return node.scope is Scope.POD and (not entries or any(len(pod.containers) > 1 for pod in entries))

@@ -100,8 +100,8 @@ def decision_on_allocate(
     """
     if isinstance(state, StateUnknown):
         return Decided(choose(node, state, requests.requests, settings=settings))
-    able = grant.attribution.admission.possible
-    if may_have_more_containers(node, able):
+    possible_pods = grant.attribution.admission.possible
+    if may_have_more_containers(node, possible_pods):
         return refused(Reason.UNDER_ADMISSION)
     found = possible_holdings_of(snapshot, grant)
     spec = _spec_request(node, grant)

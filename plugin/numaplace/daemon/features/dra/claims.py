@@ -45,8 +45,8 @@ from numaplace.daemon.resources.sources import roots_of
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 from numaplace.util.patience import patient_timeout
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.threads import in_thread_until_done
-from numaplace.util.trouble_log import TroubleLog
 
 CLAIMS = "resourceclaims"
 PARALLEL_REQUESTS = 8
@@ -69,7 +69,7 @@ class ClaimTracker(Feature):
         self._node = services.state
         self._roots = roots_of(services.config().host)
         self._metrics = services.metrics
-        self._failures = TroubleLog(
+        self._failures = ProblemLog(
             services.log,
             "claimed devices cannot be read; will retry",
             clock=services.clock,

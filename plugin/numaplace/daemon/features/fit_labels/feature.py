@@ -30,8 +30,8 @@ from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, rea
 from numaplace.util.cancelling import being_cancelled
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.subscribers import Subscribers
-from numaplace.util.trouble_log import TroubleLog
 
 _ADVICE = "allow get and patch of nodes, as the chart does with a goal, or set cluster.fitLabels: false"
 
@@ -68,7 +68,7 @@ class FitLabelsFeature(Feature):
         self._cluster = cluster
         self._times = LabelTimes()
         self._arrivals = Arrivals(services.clock)
-        self._trouble = TroubleLog(
+        self._trouble = ProblemLog(
             services.log,
             "the Node's fit labels are not up to date",
             over="the Node's fit labels are up to date",

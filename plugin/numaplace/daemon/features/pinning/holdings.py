@@ -167,15 +167,19 @@ class Holdings:
         idle = {other for other in holdings if other not in running}
         if not idle or spec.uid in self.ledger.planned_at:
             return
-        lasting = self.listed_containers(spec.key)
+        long_running = self.listed_containers(spec.key)
         if spec_is_known:
-            lasting = {other.name for other in spec.in_order if other.kind is not ContainerKind.INIT}
+            long_running = {other.name for other in spec.in_order if other.kind is not ContainerKind.INIT}
         finished = [
-            (spec.uid, other) for other in idle if holdings[other].created and other not in {name, *lasting}
+            (spec.uid, other)
+            for other in idle
+            if holdings[other].created and other not in {name, *long_running}
         ]
         self.ledger = self.ledger.without(finished)
-        if lasting and name not in lasting and name not in holdings:
-            self.ledger = rerun_init(self.allocator, self.ledger, spec, name, idle=idle.intersection(lasting))
+        if long_running and name not in long_running and name not in holdings:
+            self.ledger = rerun_init(
+                self.allocator, self.ledger, spec, name, idle=idle.intersection(long_running)
+            )
 
     def fit(
         self, running: Running, spec: requested.Pod, *, until_seconds: float, may_fail: bool = False

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from numaplace.adapters.host.cpu_topology import read_cpu_topology
-from numaplace.adapters.host.files import noting_trouble
+from numaplace.adapters.host.files import collecting_read_errors
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.host.machine import Machine, read_machine
 from numaplace.adapters.kubelet.config.read import KubeletSettings
@@ -38,7 +38,7 @@ async def read_host(config: Config, kubelet: KubeletSettings | None, last: HostS
 
 
 def _read(config: Config) -> tuple[Machine, bool]:
-    with noting_trouble() as trouble:
+    with collecting_read_errors() as trouble:
         machine = read_machine(config.host.sysfs, config.host.procfs, memory=config.nri.memory)
     return machine, not trouble
 

@@ -16,7 +16,7 @@ from numaplace.core.pinning.follow import LeftAlone
 from numaplace.core.placement.text import numa_text
 from numaplace.metrics.nri import PINNED, NriMetrics
 from numaplace.util.logs import EventLog
-from numaplace.util.trouble_log import TroubleLog
+from numaplace.util.problem_log import ProblemLog
 
 EVENT = "NUMAPinned"
 DEGRADED_EVENT = "NUMAPinningDegraded"
@@ -66,13 +66,13 @@ class NriReport:
         self._log = log
         self._metrics = metrics
         self._send = send
-        self._disconnected = TroubleLog(
+        self._disconnected = ProblemLog(
             log,
             "the container runtime is not connected; will retry",
             clock=clock,
             repeat_seconds=REPEAT_SECONDS,
         )
-        self._failures = TroubleLog(
+        self._failures = ProblemLog(
             log,
             "a response to the container runtime failed; the container is unchanged",
             clock=clock,

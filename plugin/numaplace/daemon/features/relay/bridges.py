@@ -14,7 +14,7 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 
-from numaplace.adapters.kubelet.constants import OWN_FOLDER
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.api.relay import VendorWarning
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.names import DeviceId, Ids, ResourceName
@@ -38,7 +38,7 @@ class BridgeLearner:
 
     def __init__(self, services: NodeServices) -> None:
         self._services = services
-        self._record = services.config().kubelet.device_plugin_directory / OWN_FOLDER / RECORD
+        self._record = services.config().kubelet.device_plugin_directory / OWN_DIRECTORY / RECORD
         self._has_failed = False
         self._listed = asyncio.Event()
 
@@ -122,8 +122,8 @@ class BridgeLearner:
             self._listed.clear()
             await self._listed.wait()
         state, specs = services.state.now, services.pods.specs
-        is_coming = any(pod.effective_limits.get(name) for pod in state.coming(specs))
-        return not is_coming and state.open_until([name], specs=specs) is None
+        is_coming = any(pod.effective_limits.get(name) for pod in state.incoming_pods(specs))
+        return not is_coming and state.may_be_admitting_until([name], specs=specs) is None
 
     async def _give_up(self, name: ResourceName, error: PeerError) -> None:
         self._has_failed = True

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from numaplace.adapters.host.vendor_numa import NumaLookup
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX, REGISTRY_FOLDER
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_DIRECTORY, OWN_PREFIX, REGISTRY_DIRECTORY
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.sockets import foreign_listener, socket_identity
 from numaplace.core.model.names import ResourceName
@@ -26,7 +26,7 @@ from numaplace.daemon.features.relay.memory import Recalled, VendorMemory
 from numaplace.daemon.features.relay.parked import STANDBY, Parked, ParkedRegistrations
 from numaplace.daemon.features.relay.registry.watch import RegistryWatch
 from numaplace.daemon.features.relay.relayed import RelayedResource
-from numaplace.daemon.features.relay.report import RelayReport, Trouble
+from numaplace.daemon.features.relay.report import RelayReport, VendorProblem
 from numaplace.daemon.features.relay.rules import NOT_CONFIGURED, RelayRules
 from numaplace.daemon.features.relay.supply import RelaySupply
 from numaplace.daemon.features.relay.times import RelayTimes
@@ -40,9 +40,9 @@ from numaplace.daemon.resources.front import KubeletFacts
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.logs import EventLog
 from numaplace.util.patience import patient_timeout
+from numaplace.util.problem_log import ProblemLog
 from numaplace.util.supervise import end_tasks, supervise
 from numaplace.util.threads import in_thread
-from numaplace.util.trouble_log import TroubleLog
 
 MAX_ACCEPTED = 64
 """The limit on resources that ``relay.accept`` and ``relay.attach`` add to the configured ones."""
@@ -85,7 +85,7 @@ class Relay:
         """
         self._parked = ParkedRegistrations()
         self._memory_due = asyncio.Event()
-        self._unwritten = TroubleLog(context.log, "cannot write the relay's state file", clock=context.clock)
+        self._unwritten = ProblemLog(context.log, "cannot write the relay's state file", clock=context.clock)
         self._server: RegistrationServer | None = None
         self._listeners: list[asyncio.Task[None]] = []
         self._tasks: dict[ResourceName, asyncio.Task[None]] | None = None
@@ -141,7 +141,7 @@ class Relay:
         return sum(self._rules.refusal(name) == NOT_CONFIGURED for name in names)
 
     @property
-    def troubles(self) -> Iterator[tuple[str, Trouble, str]]:
+    def troubles(self) -> Iterator[tuple[str, VendorProblem, str]]:
         """The plugins' current problems, each as resource, kind and detail."""
         return self._report.troubles
 
@@ -214,14 +214,14 @@ class Relay:
             return
         directory, kubelet_directory, context = self.directory, self._rules.kubelet_directory, self._context
         server = self._server = self._registration_server(directory, sockets=directory)
-        at_kubelet = self._registration_server(kubelet_directory / OWN_FOLDER, sockets=kubelet_directory)
+        at_kubelet = self._registration_server(kubelet_directory / OWN_DIRECTORY, sockets=kubelet_directory)
         registry = RegistryWatch(
-            directory.parent / REGISTRY_FOLDER,
+            directory.parent / REGISTRY_DIRECTORY,
             context.directories,
             on_plugin=lambda found: self._accept_or_park(
                 ResourceName(found.resource), found.endpoint, pb.DevicePluginOptions()
             ),
-            on_trouble=self._report.registry_trouble,
+            on_problem=self._report.registry_problem,
             clock=context.clock,
         )
         context.directories.follow(directory, self._on_directory_change)
@@ -232,8 +232,8 @@ class Relay:
             self._supervised("relay-forgotten", self._remove_unregistered_sockets),
         ]
         # For a plugin that is redirected twice: by the variable KUBELET_SOCKET, and by its hostPath.
-        if has_room_for_sockets(directory / OWN_FOLDER):
-            both = self._registration_server(directory / OWN_FOLDER, sockets=directory)
+        if has_room_for_sockets(directory / OWN_DIRECTORY):
+            both = self._registration_server(directory / OWN_DIRECTORY, sockets=directory)
             task = self._supervised("relay-registration-by-variable", lambda: self._serve(both, after=after))
             self._listeners.append(task)
 
@@ -245,7 +245,7 @@ class Relay:
     def _memory(self) -> VendorMemory:
         rules, parent = self._rules, self.directory.parent
         directories = {rules.directory, rules.kubelet_directory}
-        return VendorMemory(parent / MEMORY_FILE, directories, parent / REGISTRY_FOLDER, rules.procfs)
+        return VendorMemory(parent / MEMORY_FILE, directories, parent / REGISTRY_DIRECTORY, rules.procfs)
 
     async def _restore_saved_plugins(self) -> Sequence[RelayedResource]:
         """Restore the plugins that the previous daemon saved, and return their resources."""

@@ -20,7 +20,7 @@ from numaplace.daemon.features.relay.candidates import Candidate, Candidates
 from numaplace.daemon.features.relay.grace import Grace
 from numaplace.daemon.features.relay.memory import Remembered
 from numaplace.daemon.features.relay.parked import STANDBY
-from numaplace.daemon.features.relay.report import RelayReport, Trouble
+from numaplace.daemon.features.relay.report import RelayReport, VendorProblem
 from numaplace.daemon.features.relay.vendor import Call, Vendor, VendorContext
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
@@ -182,7 +182,7 @@ class RelayedResource:
             # Some plugins register twice from the same process. Like the kubelet, keep the options that were
             # read when it connected.
             if current.options != options:
-                self._report.trouble(self.name, Trouble.OPTIONS)
+                self._report.trouble(self.name, VendorProblem.OPTIONS)
             return
         if self._serves and self.endpoint != socket.name:
             new = self._candidates.at(socket) is None

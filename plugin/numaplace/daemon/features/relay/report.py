@@ -16,7 +16,7 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import PeerError, cut
 from numaplace.util.logs import EventLog
 from numaplace.util.pacing import TokenBucket
-from numaplace.util.trouble_log import TroubleLog
+from numaplace.util.problem_log import ProblemLog
 
 LINES_AT_ONCE = 32
 LINES_PER_SECOND = 0.1
@@ -29,7 +29,7 @@ AGAIN = "a vendor's device plugin answers again"
 _T = TypeVar("_T")
 
 
-class Trouble(Enum):
+class VendorProblem(Enum):
     """A problem of a vendor plugin.
 
     Each value completes a sentence that begins "a vendor's device plugin".
@@ -48,8 +48,15 @@ class Trouble(Enum):
     MALFORMED = "cannot register"
 
 
-_CHOICE = (Trouble.CHOICE_LATE, Trouble.CHOICE_FAILED)
-_TRANSIENT = (Trouble.UNREACHABLE, Trouble.SLOW, Trouble.HANGS, Trouble.OPTIONS, Trouble.FLOOD, *_CHOICE)
+_CHOICE = (VendorProblem.CHOICE_LATE, VendorProblem.CHOICE_FAILED)
+_TRANSIENT = (
+    VendorProblem.UNREACHABLE,
+    VendorProblem.SLOW,
+    VendorProblem.HANGS,
+    VendorProblem.OPTIONS,
+    VendorProblem.FLOOD,
+    *_CHOICE,
+)
 """The problems that end when a plugin reconnects or is detached."""
 
 
@@ -60,12 +67,12 @@ class RelayReport:
         self._log = log
         self._metrics = metrics
         self._clock = clock
-        self._logs: OrderedDict[tuple[str, Trouble], TroubleLog] = OrderedDict()
-        self._current: dict[tuple[str, Trouble], str] = {}
+        self._logs: OrderedDict[tuple[str, VendorProblem], ProblemLog] = OrderedDict()
+        self._current: dict[tuple[str, VendorProblem], str] = {}
         self._lines = TokenBucket(rate_per_second=LINES_PER_SECOND, burst=LINES_AT_ONCE, now_seconds=clock())
 
     @property
-    def troubles(self) -> Iterator[tuple[str, Trouble, str]]:
+    def troubles(self) -> Iterator[tuple[str, VendorProblem, str]]:
         """The current problems, each as resource, kind and detail.
 
         A hang is omitted, because the resource's state already shows it.
@@ -73,19 +80,19 @@ class RelayReport:
         return (
             (resource, trouble, detail)
             for (resource, trouble), detail in self._current.items()
-            if trouble is not Trouble.HANGS
+            if trouble is not VendorProblem.HANGS
         )
 
-    def trouble(self, resource: str, trouble: Trouble, detail: str = "", *, endpoint: str = "") -> None:
+    def trouble(self, resource: str, trouble: VendorProblem, detail: str = "", *, endpoint: str = "") -> None:
         """Record a problem until ``over`` is called. ``resource`` may be any text, and is truncated."""
         key = resource[:MAX_NAME], trouble
         self._current[key] = detail
         log = self._logs.setdefault(
             key,
-            TroubleLog(
+            ProblemLog(
                 self._log,
                 f"a vendor's device plugin {trouble.value}",
-                over=AGAIN if trouble is Trouble.HANGS else "",
+                over=AGAIN if trouble is VendorProblem.HANGS else "",
                 clock=self._clock,
                 repeat_seconds=3600.0,
                 quiet_seconds=60.0,
@@ -97,14 +104,14 @@ class RelayReport:
             self._current.pop(oldest, None)
         log.happened(resource=key[0], endpoint=endpoint or None, reason=detail or None)
 
-    def over(self, resource: str, trouble: Trouble) -> None:
+    def over(self, resource: str, trouble: VendorProblem) -> None:
         key = resource[:MAX_NAME], trouble
         if self._current.pop(key, None) is not None:
             self._logs[key].ended(resource=key[0])
 
     def registered(self, resource: ResourceName) -> None:
         self._metrics.vendor_registered(resource, VendorRegistrationResult.ACCEPTED)
-        self.over(resource, Trouble.MALFORMED)
+        self.over(resource, VendorProblem.MALFORMED)
 
     def parked(self, resource: ResourceName, endpoint: str, reason: str, *, new: bool) -> None:
         # The plugin can choose any name, so the name must not become a metric label.
@@ -116,12 +123,12 @@ class RelayReport:
 
     def refused(self, resource: str, reason: str) -> None:
         self._metrics.vendor_registered(None, VendorRegistrationResult.REFUSED)
-        self._report_rate_limited(resource, Trouble.MALFORMED, reason)
+        self._report_rate_limited(resource, VendorProblem.MALFORMED, reason)
 
     def floods(self, resource: str) -> None:
-        self._report_rate_limited(resource, Trouble.FLOOD)
+        self._report_rate_limited(resource, VendorProblem.FLOOD)
 
-    def _report_rate_limited(self, resource: str, trouble: Trouble, detail: str = "") -> None:
+    def _report_rate_limited(self, resource: str, trouble: VendorProblem, detail: str = "") -> None:
         if (resource[:MAX_NAME], trouble) in self._current or not self._lines.take(self._clock()):
             self.trouble(resource, trouble, detail)
 
@@ -138,16 +145,16 @@ class RelayReport:
     def forgotten(self, endpoint: str) -> None:
         self._log.info("removed a socket that no device plugin has registered with us", endpoint=endpoint)
 
-    def registry_trouble(self, name: str, reason: str) -> None:
+    def registry_problem(self, name: str, reason: str) -> None:
         if not self._lines.take(self._clock()):
             self._log.warning("plugins_registry of vendors' device plugins", name=name, reason=reason)
 
     def numa_unknown(self, resource: ResourceName, problems: tuple[str, ...]) -> None:
         """Report the errors of a lookup of NUMA nodes. Without any, clear the earlier report."""
         if problems:
-            self.trouble(resource, Trouble.NUMA_UNKNOWN, " ".join(problems[:10]))
+            self.trouble(resource, VendorProblem.NUMA_UNKNOWN, " ".join(problems[:10]))
         else:
-            self.over(resource, Trouble.NUMA_UNKNOWN)
+            self.over(resource, VendorProblem.NUMA_UNKNOWN)
 
     def connected(self, resource: ResourceName, vendor: Vendor, *, away_seconds: float | None) -> None:
         self._metrics.set_vendor_connected(resource, connected=True)
@@ -162,7 +169,7 @@ class RelayReport:
         )
 
     def not_connected(self, resource: ResourceName, endpoint: str, reason: str) -> None:
-        self.trouble(resource, Trouble.UNREACHABLE, reason, endpoint=endpoint)
+        self.trouble(resource, VendorProblem.UNREACHABLE, reason, endpoint=endpoint)
 
     def away(self, resource: ResourceName, endpoint: str, *, reason: str) -> None:
         self._metrics.set_vendor_connected(resource, connected=False)
@@ -186,8 +193,8 @@ class RelayReport:
     def answering(self, resource: ResourceName, vendor: Vendor) -> None:
         """Report when the plugin becomes slow or hangs, and when it recovers."""
         now = {
-            Trouble.SLOW: vendor.is_slow and not vendor.trouble,
-            Trouble.HANGS: vendor.hangs and not vendor.ended,
+            VendorProblem.SLOW: vendor.is_slow and not vendor.trouble,
+            VendorProblem.HANGS: vendor.hangs and not vendor.ended,
         }
         for trouble, lasts in now.items():
             lasted = (resource, trouble) in self._current
@@ -198,7 +205,7 @@ class RelayReport:
 
     def attached(self, resource: ResourceName, vendor: Vendor, *, sees_connection: bool) -> None:
         self._metrics.forget_vendor_connected(resource)
-        self.over(resource, Trouble.UNREACHABLE)
+        self.over(resource, VendorProblem.UNREACHABLE)
         self._log.info(
             "attaching to a vendor's device plugin",
             resource=resource,
@@ -230,7 +237,9 @@ class RelayReport:
         return choice
 
     def _choice_failed(self, resource: ResourceName, endpoint: str, error: PeerError) -> None:
-        trouble = Trouble.CHOICE_LATE if error.code == "DEADLINE_EXCEEDED" else Trouble.CHOICE_FAILED
+        trouble = (
+            VendorProblem.CHOICE_LATE if error.code == "DEADLINE_EXCEEDED" else VendorProblem.CHOICE_FAILED
+        )
         detail = (
             f"{cut(str(error), MAX_ERROR)}. Pods get devices without the plugin's preference, such as linked "
             "GPUs. Check the plugin's log, its CPU limit and the driver, then restart the plugin"
@@ -239,15 +248,15 @@ class RelayReport:
 
     def list_refused(self, resource: ResourceName, reason: str) -> None:
         self._metrics.vendor_list_refused(resource)
-        self.trouble(resource, Trouble.LIST_REFUSED, reason)
+        self.trouble(resource, VendorProblem.LIST_REFUSED, reason)
 
     def list_repaired(self, resource: ResourceName, repairs: tuple[str, ...]) -> None:
         """Report the invalid entries that were removed from an accepted list, and clear ``list_refused``."""
-        self.over(resource, Trouble.LIST_REFUSED)
+        self.over(resource, VendorProblem.LIST_REFUSED)
         if repairs:
-            self.trouble(resource, Trouble.LIST_REPAIRED, "left out: " + ", ".join(repairs))
+            self.trouble(resource, VendorProblem.LIST_REPAIRED, "left out: " + ", ".join(repairs))
         else:
-            self.over(resource, Trouble.LIST_REPAIRED)
+            self.over(resource, VendorProblem.LIST_REPAIRED)
 
     def forget(self, resource: ResourceName) -> None:
         for key in [key for key in self._logs if key[0] == resource]:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from numaplace.adapters.kubelet.constants import REGISTRY_FOLDER
+from numaplace.adapters.kubelet.constants import REGISTRY_DIRECTORY
 from numaplace.config.accept import accepted
 from numaplace.core.model.names import MARKER, ResourceName, is_extended_resource
 
@@ -45,7 +45,7 @@ class RelayRules:
 
     @property
     def kubelet_registry(self) -> Path:
-        return self.kubelet_directory.parent / REGISTRY_FOLDER
+        return self.kubelet_directory.parent / REGISTRY_DIRECTORY
 
     def attaches(self, name: ResourceName) -> bool:
         """Return whether numaplace may attach to a plugin that has registered the name with the kubelet."""

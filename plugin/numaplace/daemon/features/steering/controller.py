@@ -25,7 +25,7 @@ from numaplace.daemon.features.steering.guess.guessing import Guessing
 from numaplace.daemon.features.steering.mode import Mode
 from numaplace.daemon.features.steering.publisher import NoSetError, Publisher
 from numaplace.daemon.features.steering.quiescence import Quiescence
-from numaplace.daemon.features.steering.report import Passing
+from numaplace.daemon.features.steering.report import TransientCause
 from numaplace.daemon.features.steering.settings import Settings
 from numaplace.daemon.features.steering.status import SteeringStatus
 from numaplace.daemon.features.steering.suspension import BreakerBox, CheckpointReader, Suspension
@@ -74,7 +74,7 @@ class SteeringController:
             mode: Mode = Turns(self)
         else:
             mode = Guessing(self)
-        mode.interrupt(refused(Reason.STATE_UNKNOWN, Passing.UNDECIDED))
+        mode.interrupt(refused(Reason.STATE_UNKNOWN, TransientCause.UNDECIDED))
         return mode
 
     @property
@@ -122,7 +122,7 @@ class SteeringController:
     def reset(self) -> None:
         """Publish true topology and decide again: devices, resources or settings have changed."""
         self.publisher.devices_changed()
-        self.publish_true_topology(refused(Reason.STATE_UNKNOWN, Passing.CHANGED))
+        self.publish_true_topology(refused(Reason.STATE_UNKNOWN, TransientCause.CHANGED))
 
     def kubelet_lost(self) -> None:
         self.quiescence.active()
@@ -214,7 +214,7 @@ class SteeringController:
                 await self.quiescence.wait(self._wake, self._due_seconds())
         finally:
             self._running = False
-            self.publish_true_topology(refused(Reason.STATE_UNKNOWN, Passing.STOPPED))
+            self.publish_true_topology(refused(Reason.STATE_UNKNOWN, TransientCause.STOPPED))
             self.mode.close()
 
     def start(self) -> None:

@@ -39,13 +39,13 @@ class Quiescence:
         return (
             seen is not None
             and seen.taken_at_seconds >= self._active_at + self._times.quiet_seconds
-            and not self._context.state.moving
+            and not self._context.state.changing_pods
         )
 
     @property
     def proved(self) -> bool:
         """Whether no pod that may request devices can be under admission, even with a slow vendor plugin."""
-        return self.quiet and self._open_until() is None
+        return self.quiet and self._may_be_admitting_until() is None
 
     @property
     def list_due_seconds(self) -> float | None:
@@ -53,7 +53,7 @@ class Quiescence:
         if self._expected_at is not None:
             return max(self._expected_at, self._not_before)
         if seen is None or self.quiet:
-            return None if seen is None else self._open_until()
+            return None if seen is None else self._may_be_admitting_until()
         shortly_after, taken_at = self._active_at + self._times.after_activity_seconds, seen.taken_at_seconds
         due = shortly_after if taken_at < shortly_after else taken_at + self._times.quiet_seconds
         return max(due, self._not_before)
@@ -75,5 +75,7 @@ class Quiescence:
             async with asyncio.timeout(seconds):
                 await wake.wait()
 
-    def _open_until(self) -> float | None:
-        return self._context.state.open_until(self._context.resources(), specs=self._context.specs)
+    def _may_be_admitting_until(self) -> float | None:
+        return self._context.state.may_be_admitting_until(
+            self._context.resources(), specs=self._context.specs
+        )

@@ -17,7 +17,7 @@ from numaplace.core.steering.text import decision_lines, refusal_text, steered_t
 from numaplace.metrics.labels import SteeredEffect, SteeringFailure
 from numaplace.metrics.steering import SteeringMetrics
 from numaplace.util.logs import EventLog
-from numaplace.util.trouble_log import TroubleLog
+from numaplace.util.problem_log import ProblemLog
 
 FAILED = "steering failed; all topology is published"
 
@@ -33,7 +33,7 @@ ALLOCATION_DEPENDENT = frozenset(
 """Reasons that change with the pods' allocations. Only the metrics and ``/steering`` show them."""
 
 
-class Passing(StrEnum):
+class TransientCause(StrEnum):
     """Causes of transient states, which are not logged."""
 
     UNDECIDED = "nothing has been decided yet"
@@ -43,7 +43,7 @@ class Passing(StrEnum):
     STARTED = ""  # Matches ``Reason.KUBELET_STARTED`` without a clause.
 
 
-_TRANSIENT_CAUSES = frozenset(Passing)
+_TRANSIENT_CAUSES = frozenset(TransientCause)
 _TRANSIENT_REASONS = frozenset({Reason.STATE_UNKNOWN, Reason.KUBELET_STARTED})
 
 
@@ -54,7 +54,7 @@ class SteeringReport:
         self.log = log
         self.metrics = metrics
         self._reasons: frozenset[Reason] | None = None
-        self._failure = TroubleLog(log, FAILED, over="steering works again", clock=time.monotonic)
+        self._failure = ProblemLog(log, FAILED, over="steering works again", clock=time.monotonic)
 
     def computed(self, decision: SteeringDecision, *, duration_seconds: float) -> None:
         self.metrics.count_decision(decision, duration_seconds=duration_seconds)

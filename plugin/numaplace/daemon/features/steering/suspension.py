@@ -21,7 +21,7 @@ from numaplace.core.state.released_devices import released_devices
 from numaplace.core.steering.decision import Decided, Reason, refused
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.quiescence import Quiescence
-from numaplace.daemon.features.steering.report import Passing
+from numaplace.daemon.features.steering.report import TransientCause
 from numaplace.daemon.features.steering.settings import Settings
 from numaplace.daemon.kubelet_probe import NOT_ASKED, KubeletProbe
 
@@ -92,7 +92,7 @@ class Suspension:
         """Return whether steering has just begun, and only awaits the facts that every start needs."""
         if not settings.on or self._context.clock() - self._began_at >= self._context.times.start_seconds:
             return False
-        usual = refused(Reason.KUBELET_STARTED), refused(Reason.STATE_UNKNOWN, Passing.NO_LIST)
+        usual = refused(Reason.KUBELET_STARTED), refused(Reason.STATE_UNKNOWN, TransientCause.NO_LIST)
         return self.why(settings) in usual
 
     def kubelet_lost(self) -> None:
@@ -151,7 +151,7 @@ class Suspension:
             return refused(Reason.KUBELET_STARTED)
         if self._context.state.observation is None:
             # The model of the kubelet also needs the allocatable resources from PodResources.
-            return refused(Reason.STATE_UNKNOWN, Passing.NO_LIST)
+            return refused(Reason.STATE_UNKNOWN, TransientCause.NO_LIST)
         return self._mode_off() or self.untested(settings)
 
     def untested(self, settings: Settings) -> Decided | None:

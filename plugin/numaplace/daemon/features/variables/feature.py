@@ -171,7 +171,7 @@ class VariablesFeature(Feature):
         recipient = await self._recipients.of_call(call, limit_seconds=self._limit_seconds)
         state = self.services.state.now
         try:
-            await self._add_all(found, recipient, coming=state.devices.keys() - state.elsewhere)
+            await self._add_all(found, recipient, served_later=state.devices.keys() - state.served_by_others)
         except OmittedError as error:
             # NRI sees the devices of all plugins, and adds the rest at the container's creation.
             if error.reason is not Omission.NOT_RELAYED or self.services.config().nri.mode is NriMode.OFF:
@@ -180,12 +180,14 @@ class VariablesFeature(Feature):
     async def _at_creation(self, found: Found, pod: Pod, container: Container) -> None:
         written = await self._recipients.checkpoint() or {}
         recipient = Recipient(pod, container, written.get((pod.uid, container.name), ()))
-        await self._add_all(found, recipient, coming=())
+        await self._add_all(found, recipient, served_later=())
 
-    async def _add_all(self, found: Found, recipient: Recipient, *, coming: Collection[ResourceName]) -> None:
+    async def _add_all(
+        self, found: Found, recipient: Recipient, *, served_later: Collection[ResourceName]
+    ) -> None:
         """Add the variables whose values are final.
 
-        ``coming`` are the resources whose later Allocate calls will reach numaplace.
+        ``served_later`` are the resources whose later Allocate calls will reach numaplace.
         """
         devices = await self._devices_of(recipient)
         gpu_ids = {name: devices[name] for name in self._of_kind(DeviceKind.GPU, devices)}
@@ -194,7 +196,7 @@ class VariablesFeature(Feature):
             return
         gpus = await self._add_gpus(found, gpu_ids) if all(gpu_ids.values()) else []
         pending = [name for name in (*gpu_ids, *nic_ids) if not devices[name]]
-        if any(name in coming for name in pending):
+        if any(name in served_later for name in pending):
             return
         for name in pending:
             if name in gpu_ids or not self._hardware.can_request(name):

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api.deviceplugin_pb2_grpc import DevicePluginStub
-from numaplace.adapters.kubelet.channel import answer_of, open_channel
+from numaplace.adapters.kubelet.channel import open_channel, response_of
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.vendors import shared_rdma_socket
 from numaplace.util.errors import InputError, PeerError
@@ -40,6 +40,6 @@ async def request_rdma_devices(resource: ResourceName, plugin_directory: Path) -
     for directory in (plugin_directory.parent / "plugins_registry", plugin_directory):
         with suppress(InputError, PeerError):
             async with open_channel(directory / shared_rdma_socket(resource)) as channel:
-                reply = await answer_of(DevicePluginStub(channel).Allocate(request), what="Allocate")
+                reply = await response_of(DevicePluginStub(channel).Allocate(request), what="Allocate")
             return rdma_devices_in(reply)
     return []

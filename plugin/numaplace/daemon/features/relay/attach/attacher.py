@@ -34,7 +34,7 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.attach_records import RecordFile, new_record
 from numaplace.adapters.kubelet.channel import to_the_end
 from numaplace.adapters.kubelet.connections import closed_connections
-from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_FOLDER, OWN_PREFIX
+from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_DIRECTORY, OWN_PREFIX
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.plugin_sockets import (
     SocketOwners,
@@ -172,7 +172,9 @@ class Attacher:
         self._due.set()
 
     async def run(self) -> None:
-        self._crash_loop = CrashLoop(self._relay.rules.kubelet_directory / OWN_FOLDER / RECORD, self._clock)
+        self._crash_loop = CrashLoop(
+            self._relay.rules.kubelet_directory / OWN_DIRECTORY / RECORD, self._clock
+        )
         try:
             await self._follow_plugins()
         except asyncio.CancelledError:

@@ -28,7 +28,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from numaplace.adapters.kubelet.constants import REGISTRY_FOLDER
+from numaplace.adapters.kubelet.constants import REGISTRY_DIRECTORY
 from numaplace.adapters.kubelet.plugin_sockets import plugin_sockets
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 
@@ -68,7 +68,7 @@ class PluginStarts:
         self._maybe_dead = {
             path: identity
             for path, identity in self._maybe_dead.items()
-            if path.parent.name == REGISTRY_FOLDER or self._seconds_of_dialling(identity) > 0
+            if path.parent.name == REGISTRY_DIRECTORY or self._seconds_of_dialling(identity) > 0
         }
         self._sockets = {
             path: one for path, one in self._sockets.items() if one.identity == present.get(path)
@@ -87,7 +87,7 @@ class PluginStarts:
         socket = self._sockets[path]
         if socket.attach_at is None:
             waits = [0.0]
-            if path.parent.name == REGISTRY_FOLDER:
+            if path.parent.name == REGISTRY_DIRECTORY:
                 if self._may_follow_dead_socket(path, socket.identity):
                     waits.append(ROUND_SECONDS + LATENESS_SECONDS)
                 if may_have_missed_exit:

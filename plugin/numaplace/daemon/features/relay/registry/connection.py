@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from numaplace.adapters.kubelet.api import pluginregistration_pb2 as pb
 from numaplace.adapters.kubelet.api.pluginregistration_pb2_grpc import RegistrationStub
-from numaplace.adapters.kubelet.channel import answer_of, open_channel
+from numaplace.adapters.kubelet.channel import open_channel, response_of
 from numaplace.daemon.features.relay.registry.found import PluginSocket, identity_of
 from numaplace.util.errors import PeerError
 
@@ -38,9 +38,9 @@ class RegistryConnection:
 
     async def info(self) -> pb.PluginInfo:
         call = self._stub.GetInfo(pb.InfoRequest(), timeout=self._deadline_seconds)
-        return await answer_of(call, what="GetInfo")
+        return await response_of(call, what="GetInfo")
 
-    async def tell_registered(self) -> None:
+    async def notify_registered(self) -> None:
         """Tell the plugin that it is registered.
 
         numaplace never sends a negative status: the SR-IOV plugin would stop its server permanently, and
@@ -48,7 +48,7 @@ class RegistryConnection:
         """
         status = pb.RegistrationStatus(plugin_registered=True)
         call = self._stub.NotifyRegistrationStatus(status, timeout=self._deadline_seconds)
-        await answer_of(call, what="NotifyRegistrationStatus")
+        await response_of(call, what="NotifyRegistrationStatus")
 
 
 @asynccontextmanager

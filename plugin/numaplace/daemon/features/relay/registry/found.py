@@ -29,7 +29,7 @@ class PluginSocket(NamedTuple):
 class Found:
     """The result of a scan. ``troubles`` has one warning for each kind of entry that was ignored."""
 
-    folders: list[Path]
+    directories: list[Path]
     sockets: list[PluginSocket] = field(default_factory=list)
     troubles: dict[str, str] = field(default_factory=dict)
 
@@ -43,24 +43,24 @@ def scan_directory(directory: Path) -> Found:
     """
     found = Found([directory])
     entries_left = MAX_ENTRIES
-    for folder in found.folders:
+    for current in found.directories:
         try:
-            for entry in _entries(folder):
+            for entry in _entries(current):
                 if not entries_left:
                     found.troubles["entries"] = f"more than {MAX_ENTRIES} files: the others are ignored"
                     return found
                 entries_left -= 1
                 _add_entry(entry, directory, found)
         except OSError as error:
-            if folder == directory:
+            if current == directory:
                 raise
             if not isinstance(error, FileNotFoundError):
-                found.troubles["folder"] = f"{name_within(directory, folder)}: {error.strerror or error}"
+                found.troubles["folder"] = f"{name_within(directory, current)}: {error.strerror or error}"
     return found
 
 
-def _entries(folder: Path) -> Iterator[os.DirEntry[str]]:
-    with os.scandir(folder) as listing:
+def _entries(directory: Path) -> Iterator[os.DirEntry[str]]:
+    with os.scandir(directory) as listing:
         yield from listing
 
 
@@ -77,8 +77,8 @@ def _add_entry(entry: os.DirEntry[str], directory: Path, found: Found) -> None:
     elif stat.S_ISLNK(status.st_mode):
         found.troubles["link"] = f"{name_within(directory, path)} is a symbolic link: links are not followed"
     elif stat.S_ISDIR(status.st_mode):
-        if len(found.folders) < MAX_DIRECTORIES:
-            found.folders.append(path)
+        if len(found.directories) < MAX_DIRECTORIES:
+            found.directories.append(path)
         else:
             found.troubles["folders"] = f"more than {MAX_DIRECTORIES} directories: the others are ignored"
 

@@ -10,16 +10,16 @@ MAX_REMEMBERED = 256
 
 
 class Troubles:
-    """Calls ``on_trouble`` with a location and a message, once for each location and kind of problem."""
+    """Calls ``on_problem`` with a location and a message, once for each location and kind of problem."""
 
-    def __init__(self, on_trouble: Callable[[str, str], None]) -> None:
-        self._on_trouble = on_trouble
+    def __init__(self, on_problem: Callable[[str, str], None]) -> None:
+        self._on_problem = on_problem
         self._reported = Recent[tuple[str, str], None](limit=MAX_REMEMBERED)
 
     def report(self, location: str, reason: str, *, kind: str) -> None:
         key = (location, kind)
         if key not in self._reported:
-            self._on_trouble(location, reason)
+            self._on_problem(location, reason)
         self._reported.put(key, None)
 
     def forget(self, location: str) -> None:

@@ -65,7 +65,7 @@ class RegistryWatch:
     mounted it.
 
     - ``on_plugin`` is called once for each new socket, before the plugin is told that it is registered.
-    - ``on_trouble`` is called once for each problem, with the socket's relative name or the directory's path,
+    - ``on_problem`` is called once for each problem, with the socket's relative name or the directory's path,
       and a message.
     - Only sockets of ``trusted_users`` are called. The default is root and the daemon's own user.
     - ``clock`` is monotonic, in seconds.
@@ -77,7 +77,7 @@ class RegistryWatch:
         directories: DirectoryWatch,
         *,
         on_plugin: Callable[[RegisteredPlugin], None],
-        on_trouble: Callable[[str, str], None],
+        on_problem: Callable[[str, str], None],
         clock: Callable[[], float],
         trusted_users: Collection[int] | None = None,
         deadline_seconds: float = DEADLINE_SECONDS,
@@ -86,8 +86,8 @@ class RegistryWatch:
         self._directory = directory
         self._directories = directories
         self._on_plugin = on_plugin
-        self._troubles = Troubles(on_trouble)
-        self._unused_endpoints = Troubles(on_trouble)
+        self._troubles = Troubles(on_problem)
+        self._unused_endpoints = Troubles(on_problem)
         self._clock = clock
         self._trusted_users = frozenset({0, os.geteuid()} if trusted_users is None else trusted_users)
         self._deadline_seconds = deadline_seconds
@@ -132,7 +132,7 @@ class RegistryWatch:
         except OSError as error:
             self._report_ignored({"directory": error.strerror or str(error)})
             return
-        self._follow(found.folders)
+        self._follow(found.directories)
         chosen = {socket.path: socket for socket in self._sockets_to_track(found.sockets)}
         if ignored_count := len(found.sockets) - len(chosen):
             found.troubles["sockets"] = f"more than {MAX_SOCKETS} sockets: {ignored_count} are ignored"
@@ -210,7 +210,7 @@ class RegistryWatch:
                     return
                 tracked.plugin = self._plugin(tracked, info)
                 self._on_plugin(tracked.plugin)
-            await connection.tell_registered()
+            await connection.notify_registered()
         tracked.settled = True
         tracked.trouble = ""
         self._troubles.forget(tracked.socket.name)

@@ -18,7 +18,7 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api.pluginregistration_pb2 import InfoRequest, PluginInfo
 from numaplace.adapters.kubelet.api.pluginregistration_pb2_grpc import RegistrationStub
 from numaplace.adapters.kubelet.calls import parsed, serialise, too_large
-from numaplace.adapters.kubelet.channel import answer_of, open_channel
+from numaplace.adapters.kubelet.channel import open_channel, response_of
 from numaplace.adapters.kubelet.constants import LIST_LIMIT_BYTES
 from numaplace.adapters.kubelet.sockets import reachable_path
 from numaplace.core.model.names import DeviceId
@@ -60,7 +60,7 @@ class VendorConnection:
     async def info(self, *, timeout_seconds: float) -> PluginInfo:
         """Call GetInfo of a plugin in ``plugins_registry``, which serves both APIs at its socket."""
         call = RegistrationStub(self._channel).GetInfo(InfoRequest(), timeout=timeout_seconds)
-        return await answer_of(call, what="GetInfo")
+        return await response_of(call, what="GetInfo")
 
     async def disconnected(self) -> None:
         """Return when the connection has closed. gRPC also closes an idle one, after 30 minutes."""
@@ -75,7 +75,7 @@ class VendorConnection:
         stream = method(pb.Empty())
         what = f"ListAndWatch of {self._name}"
         while True:
-            message = await answer_of(stream.read(), what=what)
+            message = await response_of(stream.read(), what=what)
             if message is aio.EOF:
                 return
             yield cast(bytes, message)
@@ -119,7 +119,7 @@ class VendorConnection:
 
     async def _call(self, method: str, request: Message, response: _M, *, timeout_seconds: float) -> _M:
         """Return the response. Raises ``PeerError`` if the call fails or the kubelet would reject it."""
-        raw = await answer_of(self._calls[method](request, timeout=timeout_seconds), what=method)
+        raw = await response_of(self._calls[method](request, timeout=timeout_seconds), what=method)
         what = f"{method}: the response of {self._name}"
         if len(raw) > LIST_LIMIT_BYTES:
             raise too_large(f"{len(raw)} bytes: the kubelet's limit is {LIST_LIMIT_BYTES}", what=what)

@@ -22,8 +22,8 @@ class AtRest:
     """The inputs of a decision between admissions. Equal inputs need no new decision.
 
     ``quiet`` means that no pod has been under admission for a while, and ``proved`` that no pod can be under
-    admission now. ``known`` are the pods with specs, and ``coming`` those of them that the kubelet may admit
-    at any moment.
+    admission now. ``known`` are the pods with specs, and ``incoming_pods`` those of them that the kubelet may
+    admit at any moment.
     """
 
     version: int
@@ -35,7 +35,7 @@ class AtRest:
     proved: bool
     known: frozenset[PodKey]
     initialized: frozenset[PodKey]
-    coming: tuple[Pod, ...]
+    incoming_pods: tuple[Pod, ...]
 
     @classmethod
     def now(
@@ -46,12 +46,12 @@ class AtRest:
         model: KubeletModel,
         requests: RequestsInForce,
         settings: Settings,
-        coming: tuple[Pod, ...],
+        incoming_pods: tuple[Pod, ...],
     ) -> AtRest:
         quiet, state = quiescence.quiet, context.state
         return cls(
             version=state.version,
-            unlisted=state.unshown() if quiet else state.unlisted,
+            unlisted=state.unlisted_or_in_flight() if quiet else state.unlisted,
             model=model,
             requests=requests,
             settings=settings,
@@ -59,13 +59,17 @@ class AtRest:
             proved=quiescence.proved,
             known=frozenset(context.specs.pods),
             initialized=frozenset(context.specs.initialized),
-            coming=coming,
+            incoming_pods=incoming_pods,
         )
 
     def decide(self, snapshot: Snapshot, context: SteeringContext) -> Decided:
         started = context.clock()
         state = state_for_guessing(
-            self.model, snapshot, specs=context.specs, unlisted=self.unlisted, admitting=context.state.moving
+            self.model,
+            snapshot,
+            specs=context.specs,
+            unlisted=self.unlisted,
+            admitting=context.state.changing_pods,
         )
         found = decision_at_rest(self.model, state, requests=self.requests, settings=self.settings.choice)
         context.report.computed(found.decision, duration_seconds=context.clock() - started)

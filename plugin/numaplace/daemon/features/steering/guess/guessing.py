@@ -69,7 +69,7 @@ class Guessing(Mode):
 
     def pods_changed(self, *, ended: bool) -> None:
         basis = self._basis
-        if basis is not None and basis.decision.withheld and (ended or self._possible.coming()):
+        if basis is not None and basis.decision.withheld and (ended or self._possible.incoming_pods()):
             self._quiescence.expect()
             if self._is_invalid(basis, self._requests):
                 self._controller.publish_true_topology(refused(Reason.UNDER_ADMISSION))
@@ -92,9 +92,14 @@ class Guessing(Mode):
                 # Another request may be next, and the published set was not checked with it.
                 controller.publish_true_topology(refused(Reason.UNDER_ADMISSION))
             return
-        coming = self._possible.coming()
+        incoming_pods = self._possible.incoming_pods()
         seen = AtRest.now(
-            context, self._quiescence, model=model, requests=requests, settings=settings, coming=coming
+            context,
+            self._quiescence,
+            model=model,
+            requests=requests,
+            settings=settings,
+            incoming_pods=incoming_pods,
         )
         if seen == self._seen or context.clock() < self._retry_at:
             return
@@ -155,5 +160,9 @@ class Guessing(Mode):
     def _is_invalid(self, basis: InForce, requests: RequestsInForce) -> bool:
         withheld = basis.decision.withheld
         return bool(withheld) and invalidates(
-            self._possible.coming(), basis.model, basis.state, requests=requests.requests, withheld=withheld
+            self._possible.incoming_pods(),
+            basis.model,
+            basis.state,
+            requests=requests.requests,
+            withheld=withheld,
         )

@@ -92,8 +92,10 @@ class NextAdmission:
         requests = self._requests.update(model, settings)
         grant = GrantSeen(resource, ids, state.granted_to(resource, len(ids), specs=specs))
         started = context.clock()
-        unlisted = state.unshown(but=granted)
-        known = state_for_guessing(model, snapshot, specs=specs, unlisted=unlisted, admitting=state.moving)
+        unlisted = state.unlisted_or_in_flight(but=granted)
+        known = state_for_guessing(
+            model, snapshot, specs=specs, unlisted=unlisted, admitting=state.changing_pods
+        )
         choice = settings.choice
         decided = decision_on_allocate(
             model,

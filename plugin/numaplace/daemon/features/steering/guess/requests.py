@@ -26,9 +26,9 @@ class PossibleRequests:
         self._learned = LearnedRequests()
         self._model: KubeletModel | None = None
 
-    def coming(self) -> tuple[Pod, ...]:
+    def incoming_pods(self) -> tuple[Pod, ...]:
         """Return the pods that the kubelet may be about to admit, as far as the API server shows."""
-        return self._context.state.coming(self._context.specs)
+        return self._context.state.incoming_pods(self._context.specs)
 
     def update(self, model: KubeletModel, settings: Settings) -> RequestsInForce:
         """Learn from the node's current pods, and return the requests that may arrive.
@@ -53,12 +53,16 @@ class PossibleRequests:
     def _learn(self, model: KubeletModel) -> None:
         if model is not self._model:
             self._learned, self._model = LearnedRequests(), model
-        seen, specs, moving = self._context.state.observation, self._context.specs, self._context.state.moving
+        seen, specs, changing_pods = (
+            self._context.state.observation,
+            self._context.specs,
+            self._context.state.changing_pods,
+        )
         if seen is None or model.cpu is None or model.memory is None:
             return
         self._learned = self._learned.with_pods(
             seen.pods,
-            settled=frozenset(pod.key for pod in seen.pods if pod.key not in moving),
+            settled=frozenset(pod.key for pod in seen.pods if pod.key not in changing_pods),
             specs=specs.pods,
             node=model,
         )

@@ -84,7 +84,7 @@ class Planner:
         # ledger still counts them as in flight.
         listed, granted = state.listed.devices.held, state.ledger.in_flight()
         unlisted = {}
-        for name, ids in state.unshown().items():
+        for name, ids in state.unlisted_or_in_flight().items():
             free = released.get(name, NO_IDS) - granted.get(name, NO_IDS)
             unlisted[name] = ids - listed.get(name, NO_IDS) - free
         return unlisted

@@ -161,9 +161,9 @@ class Shell:
             state = planner.listed_state()
         except PeerError:
             state = StateUnknown("PodResources does not respond")
-        coming = self._coming()
-        self.send(m.Watched(unannounced=coming))
-        if self.queue.history.may_be_admitted_late(coming, context.clock()):
+        incoming_pods = self._incoming_pods()
+        self.send(m.Watched(unannounced=incoming_pods))
+        if self.queue.history.may_be_admitted_late(incoming_pods, context.clock()):
             state = StateUnknown("the kubelet has not admitted earlier pods yet")
         if not isinstance(state, StateUnknown):
             return m.StateRead(state)
@@ -193,18 +193,20 @@ class Shell:
             was, now = ({pod.uid: pod for pod in pods.values()} for pods in (before, announced.pods))
             bound = [pod for uid, pod in now.items() if uid not in was and self._is_aligned(pod)]
             ended = [pod for uid, pod in was.items() if uid not in now]
-            unannounced = self._coming() if self.queue.has_pods else []
+            unannounced = self._incoming_pods() if self.queue.has_pods else []
             ordered = lists == announced.lists and not announced.dropped
             self.send(m.Watched(bound, ended, unannounced, ordered))
 
-    def _coming(self) -> list[Pod]:
+    def _incoming_pods(self) -> list[Pod]:
         """Return the pods that need aligned resources, and are bound but not admitted yet.
 
         Pods that this daemon has allowed are left out.
         """
         model, snapshot = self._controller.probe.model, self._context.snapshot
         allowed = {one.pod.uid for one in self.queue.expected if one.phase >= Phase.ALLOWED}
-        others = (pod for pod in self._context.state.coming(self._context.specs) if pod.uid not in allowed)
+        others = (
+            pod for pod in self._context.state.incoming_pods(self._context.specs) if pod.uid not in allowed
+        )
         aligned = filter(self._is_aligned, others)
         return [pod for pod in aligned if snapshot and not is_admitted(pod, model, snapshot)]
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from numaplace.util.logs import EventLog
 
 
-class TroubleLog:
+class ProblemLog:
     """Logs one kind of problem as ``event``, and its end as ``over``, if that is given.
 
     A key distinguishes variants of the problem, such as error codes, and a new key is always logged. While
