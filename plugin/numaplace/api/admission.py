@@ -12,9 +12,12 @@ from numaplace.core.state.view import NodeView
 
 
 class Admission(Record, frozen=True):
-    """``problem`` says why admissions cannot be predicted. The other fields follow ``KnownNode``.
+    """A ``KnownNode`` without its view of the allocations, which ``/state`` has already.
 
-    ``distances`` are present under ``prefer-closest-numa-nodes``. A request is (namespace, name, amounts).
+    - ``problem`` says why admissions cannot be predicted, and is empty if they can.
+    - ``distances`` are the NUMA distances. They are present only under ``prefer-closest-numa-nodes``.
+    - ``hidden`` is true if init containers keep CPUs or devices that the view does not show.
+    - ``requests`` has each pod's namespace, name and requested amounts. Their sum must fit ``allocatable``.
     """
 
     problem: str = ""

@@ -175,7 +175,7 @@ class Plugins(Record, frozen=True):
 
 
 class State(Endpoint, frozen=True):
-    """The response. ``cpus`` is ``None`` before the kubelet's first List.
+    """The response. ``cpus`` is ``None`` before the kubelet's first PodResources List.
 
     - ``policy`` is the effective Topology Manager policy. ``kubelet_strategy`` and ``kubelet_weights`` are
       the Topology Manager's own options.

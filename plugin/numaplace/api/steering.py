@@ -1,6 +1,8 @@
 """``/steering``: the devices that steering publishes without topology, and the reasons for not steering.
 
 ``core.steering`` defines the terms, and docs/internals/http-api.md describes the keys.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ class Withheld(Record, frozen=True):
 
 
 class NotWithheld(Record, frozen=True):
-    """Why nothing more is withheld. ``reason`` is a stable code; no ``resources`` means all."""
+    """Why nothing more is withheld. ``reason`` is a stable code. Empty ``resources`` mean all resources."""
 
     reason: str = ""
     resources: tuple[str, ...] = ()
@@ -78,7 +80,10 @@ class Breaker(Record, frozen=True):
 
 
 class UnsteeredPods(Record, frozen=True):
-    """Running pods that were not steered. ``reason`` is a stable code for ``text``, and needs an action."""
+    """Running pods that were not steered, for a cause that the user has to remove.
+
+    ``text`` describes the cause, and ``reason`` is its stable code.
+    """
 
     reason: str = ""
     text: str = ""

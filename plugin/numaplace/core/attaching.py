@@ -74,7 +74,7 @@ class Phase(Enum):
     """Clear the current client again. This also fails if the plugin's socket has changed since the wait."""
     ENDING_STREAM = auto()
     STOPPING = auto()
-    """Finish the open calls, and stop the server."""
+    """Finish the pending calls, and stop the server."""
     INSPECTING = auto()
     """The outcome is an ``Inspection``. A process that finds an abandoned record begins here."""
     WAITING = auto()
@@ -266,8 +266,8 @@ def _remedy(state: State, found: Inspection) -> Phase:
     # cleared that since.
     if found.has_started_since_visit and found.devices is not Devices.NONE and not state.failures:
         return Phase.FORGETTING if found.is_steady else Phase.WAITING
-    # Other ids under the same process come from a second plugin that has exited. After a restart, they may be
-    # the plugin's own.
+    # If the plugin has not restarted, device ids that the record lacks come from a second plugin that has
+    # exited. After a restart, they may be the plugin's own.
     has_foreign_list = found.devices is Devices.OTHER and found.plugin is Plugin.SAME
     if found.devices is Devices.NONE or has_foreign_list or state.is_last:
         return Phase.HANDING_BACK

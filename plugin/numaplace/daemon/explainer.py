@@ -13,12 +13,12 @@ from numaplace.core.model.pod import Pod
 from numaplace.util.threads import in_thread
 
 PAUSE_FACTOR = 4.0
-"""The thread pauses this many times as long as it has worked, so that decisions get the interpreter."""
+"""The thread pauses this many times as long as it has worked, so that the event loop gets the GIL."""
 
 DENIAL_SECONDS = 0.25
 
 NodeAtMoment = Callable[[], KnownNode | None]
-"""Returns the node as it was when this function was created, or ``None`` before the first List.
+"""Returns the node as it was when this function was created, or ``None`` before the first PodResources List.
 
 It may be called in any thread.
 """

@@ -1,4 +1,8 @@
-"""Holds the node's current ``NodeState``. That value is immutable, so each event replaces it."""
+"""Holds the node's current ``NodeState``. That value is immutable, so each event replaces it.
+
+A *bridge* is a set of GPUs that NVLink connects directly. A *List* is a response of the kubelet's
+PodResources API, with the resources of each pod.
+"""
 
 from __future__ import annotations
 

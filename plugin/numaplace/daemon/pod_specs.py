@@ -98,7 +98,7 @@ class PodSpecs:
         return self.watching or (self._reader is not None and self._served is not False)
 
     def expect(self) -> None:
-        """Start reading specs early, because a pod is under admission that no List has shown yet.
+        """Start reading specs early, because PodResources has not listed the pod under admission yet.
 
         This does nothing while the API server's watch provides them.
         """

@@ -23,7 +23,7 @@ from numaplace.util.errors import OptionError
 def node_view(
     state: NodeState, kubelet: KnownKubelet, *, cpu_policy: CpuPolicy | None, nri: NodeView | None
 ) -> NodeView | None:
-    """Return the view, or ``None`` before the first List. Call it on the event loop.
+    """Return the view, or ``None`` before the first PodResources List. Call it on the event loop.
 
     ``cpu_policy`` is the policy of the kubelet's CPU manager. ``nri`` has the CPUs and memory that numaplace
     has assigned through NRI, or is ``None`` if it does not manage them.

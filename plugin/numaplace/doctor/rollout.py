@@ -50,8 +50,9 @@ class DaemonPod:
 class Rollout:
     """The replacement of one node's daemon.
 
-    ``free`` is the unrequested amount of each resource beside that one daemon; ``None`` if it is unknown.
-    ``surges`` is also true for an unknown strategy, because a surge is the chart's default with a goal.
+    ``free`` is the amount of each resource that no pod requests while one daemon runs, or ``None`` if it is
+    unknown. ``surges`` is also true for an unknown strategy, because a surge is the chart's default with a
+    goal.
     """
 
     daemon: DaemonPod
@@ -75,7 +76,8 @@ class Rollout:
 def parse_rollouts(lines: Iterable[str], *, source: str) -> tuple[Rollout, ...]:
     """Return a rollout for each node and DaemonSet; ``InputError`` for a malformed line.
 
-    Other keywords are ignored. Only sums are kept, because the command shares a daemon's memory limit.
+    Other keywords are ignored. Only sums are kept, because the command runs in a daemon's container, and
+    counts towards its memory limit.
     """
     allocatable: dict[str, Amounts] = {}
     requested: dict[str, Counter[ResourceName]] = defaultdict(Counter)

@@ -81,7 +81,7 @@ def self_signed(host: str, now: datetime, *, expires: datetime | None = None) ->
 
 
 class DirectoryCertificate:
-    """The files of a mounted Secret. ``current`` stays if they cannot be used."""
+    """The files of a mounted Secret. If they cannot be used, ``current`` keeps the previous key pair."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory

@@ -3,6 +3,9 @@
 The gate asks the node's daemon for a *turn*: the daemon predicts the pod's admission, and publishes the
 device topology that suits it. A binding is denied in only three cases: the kubelet would certainly reject the
 pod, the daemon is down, or the pod waits for alignment.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The gate's two HTTP servers: the webhooks over TLS, and metrics and health."""
+"""The gate's two HTTP servers: the webhooks over TLS, and metrics and health.
+
+A pod's *turn* lasts from the daemon's response to the binding gate until the pod's admission.
+"""
 
 from __future__ import annotations
 

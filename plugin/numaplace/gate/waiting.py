@@ -1,7 +1,8 @@
 """Which pods may wait for alignment, and until when. The node's daemon says whether a pod would be split.
 
 A pod waits because its bindings are denied, and the scheduler tries again within ten seconds. The deadline
-follows from the pod's creation and its label alone, so all replicas agree on it, also after a restart.
+follows from the pod's creation and its label alone, so all replicas of the gate agree on it, also after a
+restart.
 """
 
 from __future__ import annotations
@@ -29,8 +30,9 @@ MAX_WAITING_PODS = 32
 
 The scheduler sends at most 50 requests a second, and a waiting pod can cause about one a second. While one
 pod's binding is reviewed, its resources count as taken, so competing pods are marked as unschedulable. That
-resets their backoff for errors to one second (``getBackoffTime``). In each round, each competing pod then
-costs that status update, a binding, and the status update for its denial.
+resets the backoff that their denials have built up to one second (``getBackoffTime``). Each retry of a
+competing pod then costs three requests: the status update that marks it, a binding, and the status update for
+its denial.
 """
 
 IDLE_SECONDS = 30.0

@@ -1,4 +1,8 @@
-"""Metrics of ``numaplace gate``. Reference: ``docs/metrics.md``."""
+"""Metrics of ``numaplace gate``. Reference: ``docs/metrics.md``.
+
+The gate is an admission webhook for the bindings of pods to nodes. It holds a binding until the pod's *turn*,
+when the node's daemon is ready for the pod's admission.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,7 @@ class NominationResult(StrEnum):
 
 
 class IgnoredWait(StrEnum):
-    """Why a pod's label to wait for alignment was ignored."""
+    """Why a pod did not wait for an aligned placement, although its label requests that."""
 
     INVALID = "invalid"
     EXCLUDED = "excluded"
@@ -44,7 +48,7 @@ class IgnoredWait(StrEnum):
 
 
 class Problem(StrEnum):
-    """The state that the gate cannot keep up to date."""
+    """The kinds of data that the gate can fail to keep up to date."""
 
     CERTIFICATE = "certificate"
     DAEMONS = "daemons"

@@ -2,6 +2,8 @@
 
 The replay starts from an empty node and lacks the pods that have terminated, so it underestimates
 fragmentation. The node without numaplace is replayed too, as the baseline with the same bias.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations

@@ -6,8 +6,9 @@ on the wall clock then expires although the peer's response has arrived, and the
 Giving up saves little, because the daemon still has to read that response.
 
 So time is counted in short steps of a timer. A late step counts little more than a punctual one, unless the
-event loop was computing. For example, a List that takes three short turns on a CPU within 600 ms has used
-18 ms of its limit. This also covers a CPU limit's throttling. On an idle node, it equals the wall clock.
+event loop was computing. For example, a PodResources List that takes three short turns on a CPU within 600 ms
+has used 18 ms of its limit. This also covers a CPU limit's throttling. On an idle node, it equals the wall
+clock.
 
 Use ``asyncio.timeout`` where the caller has a limit of its own, as the container runtime and the gate have.
 """

@@ -2,8 +2,8 @@
 
 - ``grpc.default_authority``: grpcio sends the percent-encoded socket path as ``:authority``, which some
   servers reject (grpc/grpc #34305).
-- Receive limit: a List of a full node, and a GetPreferredAllocation request with many ids, exceed gRPC's
-  default of 4 MiB.
+- Receive limit: a PodResources List of a full node, and a GetPreferredAllocation request with many ids,
+  exceed gRPC's default of 4 MiB.
 - A private subchannel pool: a new channel to a replaced socket must not inherit the old one's back-off.
 - Short reconnect back-off: a kubelet restarts in a second or two, but gRPC's default back-off grows to two
   minutes. Despite its name, ``min_reconnect_backoff_ms`` is the timeout of one attempt to connect. It is long

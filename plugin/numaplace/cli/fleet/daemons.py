@@ -34,7 +34,7 @@ _Source = bytes | str | PeerError
 class FleetNode:
     """A node by its name in the cluster. Without ``state``, ``problem`` says why.
 
-    ``view`` is also ``None`` until the daemon has the kubelet's first List.
+    ``view`` is also ``None`` until the daemon has the kubelet's first PodResources List.
     """
 
     name: str

@@ -16,7 +16,7 @@ LEGEND = (
 )
 GPU_HEADINGS = ("GPUS WITHOUT\nA NEAR NIC", "GPUS THAT\nSHARE A PORT", "FAR\nNICS")
 _LABEL_COLUMNS, _CELL_COLUMNS = 27, 8
-"""Column widths, chosen so that a ``turned`` table of six settings is at most 100 characters wide."""
+"""Column widths, chosen so that a transposed table of six settings is at most 100 characters wide."""
 
 
 def gpus_text(counts: Sequence[Measures | GpuNics]) -> str:
@@ -30,7 +30,7 @@ def gpus_text(counts: Sequence[Measures | GpuNics]) -> str:
 
 
 def measures_table(rows: Mapping[str, Measures], *, colour: bool, turned: bool = False) -> str:
-    """Return a table with a row for each title, or ``turned``, with a row for each measure."""
+    """Return a table with a row for each title. If ``turned``, transpose it: each measure gets a row."""
     resources = sorted({name for measures in rows.values() for name in measures.imbalance})
     paired = any(measures.gpus for measures in rows.values())
     headings = (

@@ -133,7 +133,10 @@ def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKe
 
 
 def _no_eviction(node: NodeView, wanted: Amounts) -> str:
-    """Explain that no eviction was found. Until the daemon's next List, a new pod's devices have no pod."""
+    """Explain that no eviction was found.
+
+    A new pod's devices have no known owner until the daemon's next PodResources List.
+    """
     problem = "no eviction was found that would help"
     if any(node.granted.get(resource) for resource in wanted):
         problem += ", but some devices' pod is not known; if it has just started, try again in a few seconds"

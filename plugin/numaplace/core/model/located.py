@@ -6,6 +6,8 @@ and the simulator read the result, and have no rules of their own about names or
 For example, ``example.com/gpu_net`` registers with PCI addresses as ids. At first there is only its name, so
 it is guessed to be GPUs. Milliseconds later, the daemon has read their PCI class (``adapters.host.classify``)
 and knows that they are NICs. A guess may break a tie, but must not be published as a fact.
+
+A *bridge* is a set of GPUs that NVLink connects directly.
 """
 
 from __future__ import annotations

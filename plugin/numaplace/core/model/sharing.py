@@ -5,7 +5,7 @@ kubelet lists both alike, so the answer comes from, in this order:
 
 1. The format of the ids: ``GPU-7d1e::0`` and ``GPU-7d1e::1`` are time slices of the card ``GPU-7d1e``.
 2. The PCI functions: vGPUs have unrelated UUIDs, but several of them lead to one GPU.
-3. The look of the ids: ``fpga0-1`` and ``fpga0-2`` on one NUMA node may be shares. That guess names no card,
+3. A pattern in the ids: ``fpga0-1`` and ``fpga0-2`` on one NUMA node may be shares. That guess names no card,
    and only keeps numaplace from relying on whole devices.
 """
 
@@ -61,7 +61,7 @@ def sharing_of(masks: Mapping[DeviceId, int], *, gpu_of: Mapping[DeviceId, str])
     units = {one.unit for one in formats}
     for unit in filter(units.__contains__, _SHARES):
         card = {DeviceId(id_): one.card for id_, one in known.items() if one.format.unit is unit and one.card}
-        # Intel's plugin numbers a card's only share too.
+        # A share's number does not prove sharing: Intel's plugin adds one even if a card has only one share.
         if _has_siblings(card) or unit is Unit.BOOKED:
             return Sharing(unit, card)
     if units == {Unit.INSTANCE}:

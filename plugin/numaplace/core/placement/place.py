@@ -8,6 +8,8 @@ others. The next step depends on the devices' role (``partners``):
 - *Leaders*, usually GPUs, also come from the chosen NUMA nodes, but their match with the NICs counts first.
 - *Followers*, usually NICs, are matched with their leaders on any NUMA node. The chosen NUMA nodes only break
   their ties.
+
+A *bridge* is a set of GPUs that NVLink connects directly.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The prediction for a whole pod, with its init containers, sidecars and the resources that they reuse."""
+"""The prediction for a whole pod, with its init containers, sidecars and the resources that they reuse.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
+"""
 
 from __future__ import annotations
 

@@ -14,6 +14,8 @@ points. Its preference for idle nodes has at most 100. For a pod with 2 GPUs, on
 
 The chart's ``affinity-policy.yaml`` builds the same terms from variables with the same names, and
 ``e2e/cluster/test_fit_labels.py`` compares both on generated pods.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations

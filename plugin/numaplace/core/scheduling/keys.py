@@ -4,6 +4,8 @@ The chart's policies repeat these constants, and tests compare both.
 
 Every key matches the pattern of 0.4.0. After a rollback, that version's admission policy therefore permits
 the removal of today's labels, and its daemon and its ``cleanup`` remove them.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations

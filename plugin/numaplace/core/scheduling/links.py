@@ -23,7 +23,7 @@ class FreeLinks:
 
     def __init__(self, located: Located, free: Ids, *, aligns: bool) -> None:
         self._links, self._by_mask, self._free = located.links, located.by_mask, free
-        # Bridges are learned only from a plugin that chooses by links.
+        # NVLink bridges are learned only from a plugin that chooses by links.
         self._links_first = bool(located.bridges.known) and not aligns
 
     @property
@@ -37,8 +37,8 @@ class FreeLinks:
     def may_draw_pods(self) -> bool:
         """Whether the node may attract pods for packing.
 
-        It may not if a NUMA node would break a link that it keeps when idle, and ``limit`` does not show
-        that.
+        It may not if a pod would get unlinked GPUs from a NUMA node that gives it linked ones when idle. If
+        links come first, ``limit`` reports that instead.
         """
         if self._links_first:
             return True
@@ -63,7 +63,8 @@ class FreeLinks:
         """Return whether NVIDIA's plugin may give the pod unpaired GPUs, although enough pairs are free.
 
         It divides all free GPUs into sets of that size, and a pair scores as much in the remainder as in the
-        pod's set. So the NUMA nodes decide: with ``a b c d | e`` and the pair ``a e``, three are ``b c d``.
+        pod's set. So the NUMA nodes decide. For example, ``a b c d`` are free on one NUMA node and ``e`` on
+        the other, and only ``a e`` is a pair. A pod with three GPUs then gets ``b c d``.
         """
         free, groups = self._free, self._links.tiers[0]
         if len(free) % size < 2 or all(group <= free for group in groups):

@@ -2,7 +2,8 @@
 
 A request is *aligned* if it takes no more NUMA nodes than the machine's size requires. With 4 + 4 GPUs, that
 is one NUMA node for up to 4 GPUs, and two for more. ``largest_aligned`` is the size up to which every request
-is aligned: 3 with 3 + 3 free GPUs, and 6 with 4 + 2.
+is aligned. It is 3 if each NUMA node has 3 free GPUs, because a request for 4 would be split. It is 6 if they
+have 4 and 2.
 """
 
 from __future__ import annotations
@@ -20,8 +21,8 @@ class Stock:
     """The devices, CPUs or bytes of one resource, by NUMA node.
 
     ``in_use`` are the NUMA nodes on which some of it is allocated. ``anywhere`` counts the free devices
-    without a NUMA node. ``unhealthy`` devices are not part of ``capacity``, but count for the machine's size,
-    because a healthy node could align a request that they force to split.
+    without a NUMA node. ``unhealthy`` devices are not part of ``capacity``, but count for the machine's size.
+    So a request counts as split if it needs a further NUMA node only because devices have failed.
     """
 
     capacity: dict[int, int]
@@ -96,10 +97,11 @@ class FirstFitStock(Stock):
 
     @property
     def pack_level(self) -> int:
-        """For a node in use: the lowest level if its next devices are a whole NUMA node, else the highest.
+        """How strongly the node should attract pods.
 
-        Only such nodes can align the largest pods, which most empty nodes cannot. Small pods should therefore
-        go to other nodes, and use up the few devices that precede such a run.
+        A node in use has the lowest level if its next devices make up a whole NUMA node. Only then can it
+        align the largest pods, which even most empty nodes cannot. Any other node in use has the highest
+        level, so that small pods go there, and use up the devices that precede a whole NUMA node.
         """
         level, size = super().pack_level, max(self.capacity.values())
         can_split = 1 < size < sum(self.capacity.values())

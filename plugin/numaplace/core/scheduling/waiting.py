@@ -2,16 +2,16 @@
 
 ``core.state.misaligned`` defines a split container by the devices that it has. Here the same rule is applied
 before admission, to the requested amounts. The containers are placed in the kubelet's order, and each needs a
-*layout* that has enough free. A layout names, for each of the container's resources, the NUMA nodes from
-which it may come without a split.
+*layout* with enough free resources. A layout names, for each of the container's resources, the NUMA nodes
+from which it may come without a split.
 
 For example, on a node with 4 + 4 GPUs, a container with 2 GPUs has the layouts {0} and {1}, so it waits while
-1 + 1 are free. A container with 6 GPUs needs both NUMA nodes anyway, and never waits.
+each NUMA node has only one free GPU. A container with 6 GPUs needs both NUMA nodes anyway, and never waits.
 
-A resource counts only if the node would really allocate it within a free layout. Under the policy ``none``,
-those are the resources that numaplace assigns. Under ``best-effort``, ``core.scheduling.hinted_outlook`` uses
-the model of the kubelet instead. If that gives no result, this module is the fallback, and counts all
-resources.
+A free layout is of no use if the allocation may ignore it, so only resources that the node aligns are
+counted. Under the policy ``none``, those are the resources that numaplace assigns. Under ``best-effort``,
+``core.scheduling.hinted_outlook`` uses the model of the kubelet instead. If that gives no result, this module
+is the fallback, and counts all resources.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class Outlook:
 def kept_together(
     served: Collection[ResourceName], view: NodeView, *, vendor_chooses: Collection[ResourceName]
 ) -> set[ResourceName]:
-    """Return the resources whose devices come from one NUMA node whenever that node has enough free.
+    """Return the resources whose devices come from one NUMA node whenever enough are free there.
 
     That is true when numaplace chooses, and also when a vendor plugin chooses by links or distance. It is not
     true when a vendor plugin puts shares on the least busy cards, or follows its own scheduler.
@@ -74,9 +74,10 @@ def kept_together(
 def outlook_of(
     pod: Pod, view: NodeView, *, arrivals: Sequence[Arrival], assigned: Collection[ResourceName], pack: bool
 ) -> Outlook:
-    """Judge whether waiting helps the pod, once the ``arrivals`` that precede it have been admitted.
+    """Judge whether waiting helps the pod, after the pods that precede it have been admitted.
 
-    ``assigned`` is the result of ``kept_together``.
+    ``arrivals`` are those pods, which are on their way to the node or under admission. ``assigned`` is the
+    result of ``kept_together``.
     """
     if view.policy and view.policy.name in (PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE):
         return Outlook()  # These policies reject a pod instead of splitting it.

@@ -64,7 +64,7 @@ def _table(devices: Iterable[tuple[DeviceId, int, bool]]) -> DeviceTable:
 
 
 def own_table(devices: Mapping[DeviceId, Device], known: int) -> DeviceTable:
-    """Return the table of a resource whose devices numaplace knows itself. ``known`` has all NUMA nodes."""
+    """Return the table of a resource that numaplace serves. ``known`` is the mask of all NUMA nodes."""
     return _table((key, known_mask(device.nodes, known), device.healthy) for key, device in devices.items())
 
 

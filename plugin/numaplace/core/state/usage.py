@@ -91,8 +91,8 @@ def node_memory(blocks: Iterable[tuple[int, int]], capacity: Mapping[int, int]) 
     PodResources does not say how a block of several NUMA nodes is divided among them. So the blocks of one
     NUMA node are counted first. Each other block then fills its NUMA nodes in ascending order, as the static
     memory manager does (``updateMachineState``). Bytes beyond the capacity count on its last NUMA node, so
-    that none are lost. The List has no order, so these blocks are sorted by number of NUMA nodes, mask and
-    size.
+    that none are lost. PodResources reports the blocks in no order, so they are sorted by number of NUMA
+    nodes, mask and size.
     """
     used: dict[int, int] = {}
     spread = []

@@ -3,6 +3,8 @@
 ``doctor`` warns of exactly the reasons that have a remedy here, and ``nodes`` and ``assess`` report the same
 ones. A reason can hold for the whole node, or for a single pod that the binding gate has announced. Some
 reasons have a remedy for each case.
+
+A pod's *turn* lasts from the daemon's response to the binding gate until the pod's admission.
 """
 
 from __future__ import annotations

@@ -10,6 +10,8 @@ predicted only if it would also happen when they hold nothing.
 
 In this module, ``stock`` is the result of the unsteered kubelet, and ``wanted`` the result that the strategy
 prefers.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations

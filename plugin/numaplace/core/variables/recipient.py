@@ -7,6 +7,8 @@ The kubelet allocates a pod's containers in order (``allocateAlignedResources``)
 container's resources as soon as its Allocate has returned (``allocateContainerResources``). So within a pod,
 a call is for the first container that requests the resource and does not hold it. An admitted pod has no such
 container. A List omits init containers, so their devices must come from elsewhere.
+
+A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
 
 from __future__ import annotations

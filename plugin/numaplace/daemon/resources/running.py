@@ -2,6 +2,9 @@
 
 The devices come from a ``Supply``. A resource registers either with a device list of its own, or as a
 ``Front``: a newer endpoint that forwards calls to a vendor plugin, and sends no list.
+
+A *supply* provides one resource's devices and the responses to Allocate, from the host or from a vendor's
+plugin.
 """
 
 from __future__ import annotations
@@ -252,7 +255,7 @@ class RunningResource:
                 if registering.done():
                     registering.result()
             finally:
-                # End the front first, so that an open call stops waiting for the plugin's preference.
+                # End the front first, so that a pending call stops waiting for the plugin's preference.
                 front.end("the registration with the kubelet has ended")
                 # If the daemon stops meanwhile, it must still wait until the front has left the kubelet.
                 await to_the_end(_end(registering))

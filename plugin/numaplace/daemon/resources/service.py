@@ -1,4 +1,9 @@
-"""The device plugin service of one resource: publishes its devices, and responds to the kubelet's calls."""
+"""The device plugin service of one resource: publishes its devices, and responds to the kubelet's calls.
+
+A *supply* provides one resource's devices and the responses to Allocate, from the host or from a vendor's
+plugin. To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet
+chooses other NUMA nodes.
+"""
 
 from __future__ import annotations
 

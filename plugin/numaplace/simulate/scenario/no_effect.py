@@ -1,4 +1,7 @@
-"""Notes about settings that have no effect on the node that a scenario describes."""
+"""Notes about settings that have no effect on the node that a scenario describes.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+"""
 
 from __future__ import annotations
 

@@ -40,7 +40,7 @@ class NumaNode:
 
 @dataclass(frozen=True, slots=True)
 class CpuGroups:
-    """The CPUs that share a socket, a last-level cache or a core. Unnamed CPUs have the defaults."""
+    """The CPUs that share a socket, a last-level cache or a core. CPUs in no group have the defaults."""
 
     sockets: Mapping[int, frozenset[int]] = field(default_factory=dict)
     uncore_caches: Mapping[int, frozenset[int]] = field(default_factory=dict)
@@ -200,8 +200,9 @@ class Scenario:
     change. ``variables`` is the setting of that name. ``states_closest`` is true if the file sets
     ``preferClosestNUMANodes``. ``kubelet_versions`` is ``steering.kubeletVersions``.
 
-    numaplace serves its ``own`` resources without a vendor's plugin. The other resources' plugins choose
-    their devices, but only break ties for those in ``numaplace_first``.
+    numaplace serves its ``own`` resources without a vendor's plugin. For the resources in
+    ``numaplace_first``, numaplace chooses the devices, and the vendor's plugin only breaks ties. For all
+    others, the vendor's plugin chooses.
     """
 
     machine: Machine

@@ -2,6 +2,8 @@
 
 Everything else stays as the scenario has it: the machine, the kubelet's configuration, the weights and the
 initial allocations.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations

@@ -81,7 +81,7 @@ def numa_list(mask: int | None) -> list[int] | None:
 
 
 def _steering(steered: Sequence[Steered]) -> dict[str, Any]:
-    """Return the key ``steering``, if there are decisions. All but the first are in ``renewed``."""
+    """Return the key ``steering`` with a pod's first steering decision. ``renewed`` lists the later ones."""
     if not steered:
         return {}
     first, *others = map(_steered, steered)

@@ -5,6 +5,8 @@ PodResources List and the pods' specs. So the simulator knows no more than the d
 renewed before each container under scope ``container``, and before each pod under scope ``pod``. Without the
 binding gate, steering assumes the declared requests, or else those of the pods admitted so far.
 ``core.steering`` defines the terms.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The CPUs and memory that a kubelet's configuration reserves, so that pods cannot be allocated them."""
+"""The CPUs and memory that a kubelet's configuration reserves for the system. Pods cannot get them."""
 
 from __future__ import annotations
 

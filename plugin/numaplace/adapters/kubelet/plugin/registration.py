@@ -83,7 +83,7 @@ class RegistrationTimes:
     stable_seconds: float = 10.0
     """A registration that has lasted this long resets the back-off."""
     stop_grace_seconds: float = 3.0
-    """How long a stopping server lets open calls finish. Each cancelled call rejects a pod."""
+    """How long a stopping server lets pending calls finish. Each cancelled call rejects a pod."""
     after_stream_seconds: float = 0.1
     """The pause after a stream's end. An exiting kubelet closes its streams first, and then its socket."""
 

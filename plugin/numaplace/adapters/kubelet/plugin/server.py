@@ -136,12 +136,12 @@ class PluginServer:
 
         await self._service.drain_between_calls(timeout_seconds, begin_to_stop)
         await asyncio.gather(*stopping)
-        # The streams have ended, so only an open call can delay this. It gets the whole time limit, because a
-        # daemon that has to wait for a CPU responds slowly.
+        # The streams have ended, so only a pending call can delay this. It gets the whole time limit, because
+        # a daemon that has to wait for a CPU responds slowly.
         await self._server.stop(timeout_seconds)
 
     async def stop(self, grace_seconds: float) -> None:
-        """Let open calls finish, end the streams without another message, and remove the socket.
+        """Let pending calls finish, end the streams without another message, and remove the socket.
 
         If the task is cancelled, these steps are still completed, which takes at most ``grace_seconds``.
         """

@@ -158,7 +158,7 @@ class DevicePluginService:
     async def drain_between_calls(
         self, timeout_seconds: float, divert: Callable[[], Awaitable[bool]]
     ) -> None:
-        """End the streams when the kubelet is least likely to call, because it then cancels its open calls.
+        """End the streams when a call is least likely, because the kubelet then cancels its pending calls.
 
         While pods arrive, the best moment is right after an Allocate response, when the kubelet writes its
         checkpoint. ``divert`` is awaited before each such response. If it returns false, the streams end with
@@ -167,7 +167,7 @@ class DevicePluginService:
 
         The streams also end after a pause without calls. That pause must be twice as long as the recent
         pauses, because a shorter one may be only the gap before the next pod. After ``timeout_seconds``, a
-        pause of ``NO_PODS_SECONDS`` is enough. So an open call, and the Allocate that follows a
+        pause of ``NO_PODS_SECONDS`` is enough. So a pending call, and the Allocate that follows a
         GetPreferredAllocation, can still finish. After ``LAST_CALL_SECONDS``, the streams end in any case.
         """
         clock, calls = asyncio.get_running_loop().time, self._calls
@@ -362,7 +362,7 @@ class DevicePluginService:
 class _CallsInFlight:
     """A context manager around each call.
 
-    It counts the open calls, and keeps the recent pauses between calls.
+    It counts the pending calls, and keeps the recent pauses between calls.
     """
 
     def __init__(self) -> None:

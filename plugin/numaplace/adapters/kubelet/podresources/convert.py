@@ -47,7 +47,7 @@ MAX_RESOURCES = 512
 """The limit on distinct resource names in a response, because a snapshot keeps totals for each."""
 
 _CPUS_PER_PART = 8
-"""So many CPU ids count as one part, because they also take memory."""
+"""This number of CPU ids counts as one part, because they also take memory."""
 
 _ENTRIES_AT_ONCE = 256
 _NO_CPUS: frozenset[int] = frozenset()

@@ -81,7 +81,7 @@ def parse_cpu_options(
     kubelet's minor version, or 0.
 
     Raises ``OptionError`` for the first option, by name, that is unknown, whose gate is off, or whose value
-    is not a boolean. It also does for two options that exclude each other.
+    is not a boolean. Two options that exclude each other raise it too.
     """
     parsed = CpuPolicyOptions(since_1_38=minor >= V1_38)
     for name, text in sorted(options.items()):

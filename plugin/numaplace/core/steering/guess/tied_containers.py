@@ -2,6 +2,9 @@
 
 Such a container either determines the NUMA nodes of its pod's devices, or keeps resources that PodResources
 does not show.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
 """
 
 from __future__ import annotations

@@ -35,6 +35,10 @@ The package's docstring defines *turn*, *plan*, *step*, *grant*, *shape* and *ex
 turn lasts from the response to the gate until its admission. Its plan has a step for each decision of the
 Topology Manager, with the topology to withhold and the Allocate calls (grants) that end the step. Pods of one
 shape have equal requests, and the expected pods are those that have a place in the order.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``). To
+*withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes. A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Records of the pods that have left the queue, because the kubelet can still admit or reject them.
 
 A pod's *turn* is its time in the queue, from the response to the gate until its admission.
+
+A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
 
 from __future__ import annotations

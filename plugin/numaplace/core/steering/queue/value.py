@@ -6,6 +6,9 @@ withhold and the Allocate calls (*grants*) that end the step. Pods of one *shape
 annotations. A *List* is a response of the kubelet's PodResources API.
 
 Times are seconds of one monotonic clock.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
 """
 
 from __future__ import annotations

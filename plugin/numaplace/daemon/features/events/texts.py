@@ -28,7 +28,8 @@ MAX_ANSWERS = 512
 REMEMBERED_SECONDS = 300.0
 """How long a response to GetPreferredAllocation is kept.
 
-If no List has shown its devices by then, the kubelet did not follow it, and another pod may get them later.
+If no PodResources List has shown its devices by then, the kubelet did not follow it, and another pod may get
+them later.
 """
 
 MAX_IDS = 4

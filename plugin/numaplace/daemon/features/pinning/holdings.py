@@ -90,7 +90,7 @@ class Holdings:
         return {uid for uid, _ in self.ledger.holdings if uid in idle} if idle else idle
 
     def listed_containers(self, pod: PodKey) -> Collection[str]:
-        """Return the pod's containers in the last List. That omits init containers, except sidecars."""
+        """Return the pod's containers in the last PodResources List, which omits ordinary init containers."""
         return {
             container.name
             for use in self._node.now.listed.entries.get(pod, ())

@@ -1,4 +1,4 @@
-"""One resource whose vendor plugins register with numaplace: selects a plugin, and bridges its outages."""
+"""One resource whose vendor plugins register with numaplace: selects a plugin, and covers its outages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The node's state and clients, as steering uses them. ``core.steering`` defines the terms."""
+"""The node's state and clients, as steering uses them. ``core.steering`` defines the terms.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
+"""
 
 from __future__ import annotations
 

@@ -7,8 +7,8 @@ that was rejected while topology was withheld (the circuit breaker). An Allocate
 steering, and is delayed by ``deadline_seconds`` at most, not counting time in which the daemon waits for a
 CPU.
 
-No list is sent when the daemon exits: the kubelet then marks all devices unhealthy, and the next daemon
-starts with true topology.
+No device list is sent when the daemon exits: the kubelet then marks all devices unhealthy, and the next
+daemon starts with true topology.
 """
 
 from __future__ import annotations

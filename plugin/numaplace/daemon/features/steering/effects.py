@@ -1,4 +1,8 @@
-"""Remembers where the kubelet alone would have placed steered devices, for their placement Events."""
+"""Remembers where the kubelet alone would have placed steered devices, for their placement Events.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
+"""
 
 from __future__ import annotations
 

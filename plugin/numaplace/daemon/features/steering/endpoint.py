@@ -29,7 +29,7 @@ class SteeringView:
 
     ``hidden`` has the devices that are published without their topology now. ``status`` is ``None`` if
     steering is off; the ``gate`` still denies pods then. ``node`` is ``None`` before the kubelet's first
-    List.
+    PodResources List.
     """
 
     mode: SteeringMode

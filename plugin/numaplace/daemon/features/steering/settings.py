@@ -1,4 +1,8 @@
-"""Steering's settings, derived from the daemon's configuration."""
+"""Steering's settings, derived from the daemon's configuration.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
+"""
 
 from __future__ import annotations
 

@@ -12,8 +12,8 @@ from numaplace.core.steering.decision import SteeringDecision
 class SteeringStatus:
     """``held_off_seconds`` is the time until the circuit breaker closes, or ``None`` if it is closed.
 
-    ``requests_source`` is ``declared``, ``seen`` or ``none``. ``quiet`` means that a List shows no pod under
-    admission.
+    ``requests_source`` is ``declared``, ``seen`` or ``none``. ``quiet`` means that a PodResources List shows
+    no pod under admission.
     """
 
     known: KnownKubelet

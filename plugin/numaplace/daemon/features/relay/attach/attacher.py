@@ -7,8 +7,9 @@ any of them has disconnected. It keeps the devices healthy until the last one di
 numaplace's. An older kubelet also calls the newest endpoint, but numaplace has to prepare its return to the
 plugin (``core.attaching``). So:
 
-- Healthy devices show that the plugin has registered only while no numaplace listens for the resource.
-  That also makes an old daemon leave before the new one registers. ``starts`` has two more conditions.
+- numaplace attaches only after the plugin has registered. Healthy devices prove that, unless a numaplace
+  daemon listens for the resource and keeps them healthy itself. So a new daemon also waits until the old one
+  has left. ``starts`` has two more conditions.
 - numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then attaches again.
   It also leaves when the kubelet closes its connection to the plugin, so that the devices become unhealthy.
 - A plugin that registers later takes the calls without notice. Pods then get devices without an Allocate at

@@ -1,4 +1,8 @@
-"""Computes the withheld set "at rest", that is, between admissions. ``core.steering`` defines the terms."""
+"""Computes the withheld set "at rest", that is, between admissions. ``core.steering`` defines the terms.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
+"""
 
 from __future__ import annotations
 

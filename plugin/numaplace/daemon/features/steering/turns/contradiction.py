@@ -29,7 +29,7 @@ class Contradiction:
         self._rejected.pop(pod.key, None)
 
     def rejected(self, pod: Pod) -> None:
-        """Note a rejection that was predicted on the latest List."""
+        """Note a rejection that was predicted on the latest PodResources List."""
         if len(self._rejected) < MAX_REMEMBERED:
             until_seconds = self._context.clock() + self._context.times.blame_seconds
             self._rejected[pod.key] = pod, holders(self._context.snapshot), until_seconds

@@ -1,6 +1,8 @@
 """Plans the admission of a pod that the binding gate has announced, and derives the verdict.
 
 ``core.steering.turn`` makes the plan. This module supplies its inputs and its deadline.
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Remembers the kubelet's rejections of pods with an uncertain verdict (``core.steering.precedent``).
 
 Such a rejected pod is a *precedent*: further pods with the same requests are denied.
+
+To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
+NUMA nodes.
 """
 
 from __future__ import annotations

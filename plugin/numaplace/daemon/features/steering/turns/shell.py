@@ -1,4 +1,6 @@
-"""Runs the queue of turns, the admissions that the binding gate has announced (``core.steering.queue``).
+"""Runs the queue of pods that the binding gate has announced (``core.steering.queue``).
+
+A pod's *turn* lasts from the response to the gate until a PodResources List shows the pod admitted.
 
 The queue is a pure state machine. This module translates changes on the node into its events, carries out the
 effects that it returns, and publishes the device topology that it chooses.
@@ -31,7 +33,10 @@ LOOKUPS_AT_ONCE = 4
 
 
 class Shell:
-    """Does the I/O of ``queue``, which makes all decisions. ``responses`` has each open request's future."""
+    """Does the I/O for ``queue``, which makes all decisions.
+
+    ``responses`` has a future for each pod whose request from the gate still waits for its verdict.
+    """
 
     def __init__(self, controller: Controller, planner: Planner, report: TurnReport) -> None:
         self._controller, self._planner, self._report = controller, planner, report
@@ -52,7 +57,10 @@ class Shell:
         self._timer: asyncio.TimerHandle | None = None
 
     def send(self, event: m.Event, call: Granted | None = None) -> None:
-        """Apply the latest List and the event. ``call`` has the devices of the kubelet's open call."""
+        """Pass the latest PodResources List to the queue, and then the event.
+
+        If the kubelet is waiting for a response to Allocate, ``call`` has that call's resource and devices.
+        """
         try:
             # Applying a List takes time, and must delay neither the kubelet's call nor an interruption.
             if not call and not isinstance(event, m.Interrupted) and (listed := self._listed()):

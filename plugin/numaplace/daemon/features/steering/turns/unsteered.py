@@ -1,4 +1,7 @@
-"""Remembers the running pods that were not steered for a reason that an operator has to remove."""
+"""Remembers the running pods that were not steered for a reason that an operator has to remove.
+
+A pod's *turn* lasts from the daemon's response to the binding gate until the pod's admission.
+"""
 
 from __future__ import annotations
 
