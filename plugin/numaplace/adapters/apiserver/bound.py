@@ -16,7 +16,10 @@ from numaplace.core.state.pods_fingerprint import UNREADABLE, ExclusiveRequests,
 
 @dataclass(frozen=True, slots=True)
 class BoundPod:
-    """A bound pod with its requests for exclusive resources. It is ``pending`` until a container runs."""
+    """A pod that is bound to the node, with its requests for exclusive CPUs, memory and devices.
+
+    ``pending`` is true while the pod is in the phase Pending.
+    """
 
     uid: PodUid
     pending: bool

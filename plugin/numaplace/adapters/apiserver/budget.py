@@ -1,4 +1,6 @@
-"""Limits the memory for objects from the API server, whose number and size tenants and drivers choose.
+"""Limits the memory that the daemon uses for objects from the API server.
+
+A limit is needed because tenants and drivers decide how many objects there are, and how large they are.
 
 Each kind of object has its own share of the budget, so that no kind can displace another. An object that does
 not fit into its share is dropped, whether it comes from a list or from a watch. While a new list is read, its
@@ -59,7 +61,10 @@ class Budget:
         return len(self._dropped)
 
     def take(self, key: Hashable, share: Share, size_bytes: int) -> bool:
-        """Charge an object to its share, in place of its previous version; return whether it fits."""
+        """Count an object against its share, and return whether it fits.
+
+        The object replaces any earlier version with the same key. If it does not fit, it counts as dropped.
+        """
         self.release(key)
         if self._taken[share] + size_bytes > SHARE_BYTES[share]:
             self.drop(key)

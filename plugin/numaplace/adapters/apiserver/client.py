@@ -121,8 +121,8 @@ class ApiClient:
             return
         async with self._opening:
             if not self._imported:
-                # Import in either case, because a module is in ``sys.modules`` even while another thread is
-                # still importing it.
+                # Call ``import_module`` even if the module is in ``sys.modules``. A module is listed there
+                # while another thread is still importing it, and the call waits for that import.
                 async with nullcontext() if _LIBRARY in sys.modules else self._importing():
                     await in_thread(lambda: importlib.import_module(_LIBRARY), name="imports")
                 self._imported = True

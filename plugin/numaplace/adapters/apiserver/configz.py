@@ -108,7 +108,8 @@ async def fetch_configz(
     fallback is the API server's proxy, which needs ``nodes/proxy``. With ``verified``, the kubelet's port
     must present a certificate that the cluster's CA has signed.
 
-    If both fail, the ``PeerError`` is the one from the kubelet's port, provided that the port was tried.
+    Raises ``PeerError`` if both attempts fail. If the kubelet's port was tried, its error is raised instead
+    of the proxy's.
     """
     url, failure = "", None
     try:
@@ -128,7 +129,10 @@ async def fetch_configz(
 
 
 def _kubelet_url(status: _Status) -> str:
-    """Return the kubelet's URL at the node's internal IP; empty without one, or for a kubelet before 1.33."""
+    """Return the kubelet's URL at the node's internal IP address.
+
+    The result is empty if the node has no such address, or if the kubelet is older than 1.33.
+    """
     address = next((one.address for one in status.addresses if one.type == "InternalIP"), "")
     port = status.daemon_endpoints.kubelet_endpoint.port
     if not (0 < port < 1 << 16 and _FINE_GRAINED.match(status.node_info.kubelet_version)):

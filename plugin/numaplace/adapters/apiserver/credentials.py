@@ -35,7 +35,10 @@ The margin is needed because a session keeps using the credentials for a minute.
 
 
 class Credentials:
-    """A source of credentials. ``server`` is for logs: the server's address, or the kubeconfig that has it.
+    """A source of credentials for the API server.
+
+    ``server`` names the server in log messages. It is the server's address, or else the path of the
+    kubeconfig. ``source`` names the origin of the credentials in error messages.
 
     Tokens and certificates are rotated, so each call returns the current ones. The methods block, because
     they read files and may run a credential plugin. They raise ``PeerError``.
@@ -74,7 +77,10 @@ class Credentials:
 
 
 def find_credentials(env: Mapping[str, str], *, service_account: Path = SERVICE_ACCOUNT) -> Credentials:
-    """Return the pod's credentials, or else those of ``$KUBECONFIG``; ``InputError`` without either."""
+    """Return the pod's credentials, or else those of ``$KUBECONFIG``.
+
+    Raises ``InputError`` if neither is available.
+    """
     host, port = env.get(HOST_ENV, ""), env.get(PORT_ENV, "")
     token = service_account / "token"
     if host and port.isdecimal() and token.exists():

@@ -32,7 +32,7 @@ class Note:
 
 
 def event_name(note: Note) -> str:
-    """Return the Event's name. It follows from the note, so that the API server rejects a duplicate."""
+    """Return the Event's name. Duplicate notes get the same name, so the API server stores only one."""
     text = "\n".join((note.uid, note.container, note.reason, note.identity))
     digest = hashlib.sha256(text.encode()).hexdigest()[:16]
     return f"{note.pod[: MAX_NAME_LENGTH - len(digest) - 1]}.{digest}"

@@ -75,7 +75,11 @@ class _Owner(msgspec.Struct):
 
 
 class ChoiceLabels(msgspec.Struct, frozen=True, gc=False):
-    """The pod labels that choose which node affinity numaplace adds, and that record the added one."""
+    """The pod labels that concern the node affinity which numaplace adds to new pods.
+
+    ``choice`` selects that affinity, and ``added`` records which affinity the pod got. The other labels help
+    to recognize a replica of a service (see ``core.scheduling.choice``).
+    """
 
     choice: str | None = msgspec.field(default=None, name=CHOICE_LABEL)
     added: str | None = msgspec.field(default=None, name=ADDED_LABEL)
@@ -200,7 +204,10 @@ class _Status(msgspec.Struct, rename="camel"):
 
     @property
     def resize_pending(self) -> bool:
-        """Whether a resize is pending. Before Kubernetes 1.33, ``resize`` shows that, not a condition."""
+        """Whether a resize is pending.
+
+        Before Kubernetes 1.33, the field ``resize`` shows this. Later versions use a condition.
+        """
         return self.resize in ("Proposed", "Deferred", "Infeasible") or any(
             (condition.type, condition.status) == ("PodResizePending", "True")
             for condition in self.conditions or ()
@@ -236,15 +243,17 @@ class _Failure(msgspec.Struct):
 class KnownPod:
     """A pod as the API server reports it. ``spec`` is raw JSON, which ``read`` parses.
 
-    - ``terminal``: the pod has succeeded or failed. ``pending``: no container runs yet.
+    - ``terminal`` is true if the pod has succeeded or failed, and ``pending`` if its phase is Pending.
     - ``reason`` is ``status.reason``, where the kubelet says why it rejected the pod.
-    - ``rejected``: the status shows a rejection by one of the kubelet's resource managers.
-    - ``guaranteed``: the QoS class is Guaranteed. It is ``None`` if the status has no class.
+    - ``rejected`` is true if the status shows a rejection by one of the kubelet's resource managers.
+    - ``guaranteed`` is true if the QoS class is Guaranteed. It is ``None`` if the status has no class.
     - ``annotations`` has only numaplace's own annotations.
     - ``created`` is the unparsed ``creationTimestamp``, and ``address`` is the pod's IP.
     - ``owner`` is the UID of the pod's first owner, if it has one.
     - ``generated_claims`` and ``extended_claim`` are the status fields that name its ResourceClaims.
     - ``resizing`` is the pod's status while a resize is pending, and ``None`` otherwise.
+    - ``is_replica`` is true if the pod belongs to a long-running service (``core.scheduling.choice``).
+    - ``is_packed`` is true if the pod's labels select or record the node affinity ``pack``.
     """
 
     uid: PodUid

@@ -25,7 +25,7 @@ from numaplace.util.patience import patient_timeout
 from numaplace.util.slices import at_once
 
 _ENTRY_BYTES, _RESOURCE_BYTES = 768, 128
-"""CPython's overhead for a pod without its spec, and for a resource's name in ``BoundPod``."""
+"""The estimated memory of a pod's entry without its spec, and of each resource name in a ``BoundPod``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,13 +44,13 @@ class Refused:
 class _Content:
     """The content of a ``PodStore``, by namespace and name.
 
-    - ``active`` has the UID and the spec's digest of each active pod, and ``ended`` the UID of each
-      terminated pod.
+    - ``active`` has the UID of each active pod, with a hash of its spec.
+    - ``ended`` has the UID of each terminated pod.
     - ``pods`` has the parsed specs of the active pods, as far as they fit into the memory budget.
-    - ``initialized`` are the pods whose init containers have finished, and ``redirected`` the device plugins
-      that register with numaplace.
-    - ``bound`` is filled only if ``tracks_bound`` is set.
-    - ``entries`` is the memory budget for the pods without their specs, and ``specs`` that for the specs.
+    - ``initialized`` are the pods whose init containers have finished.
+    - ``redirected`` are the pods of device plugins that register with numaplace instead of the kubelet.
+    - ``bound`` has every pod, active or terminated. It is filled only if ``tracks_bound`` is set.
+    - ``specs`` is the memory budget for the specs, and ``entries`` is the budget for everything else.
     """
 
     tracks_bound: bool
@@ -80,7 +80,8 @@ class _Content:
         pod = before.pods.get(key) if same else None
         if identity is not None and pod is None:
             pod = known.read()
-        # A changed pod keeps its position in ``pods``, whose order is the order in which they were bound.
+        # ``pods`` is ordered by the time at which the pods were bound, so a changed pod keeps its position
+        # there.
         self.drop(key, keep_spec=pod is not None and self.uid_of(key) == known.uid)
         size = _ENTRY_BYTES + sum(map(len, (*key, known.uid)))
         size += sum(_RESOURCE_BYTES + len(name) for name in bound.exclusive.extended) if bound else 0

@@ -10,7 +10,10 @@ from numaplace.util.errors import PeerError
 MAX_REASON_LENGTH: Final = 500
 
 UNAVAILABLE: Final = "UNAVAILABLE"
-"""The ``PeerError.code`` if there is no HTTP response. Otherwise the code is the status, such as ``403``."""
+"""The ``PeerError.code`` if there is no HTTP response.
+
+If there is a response, the code is its HTTP status, such as ``403``.
+"""
 
 TOO_LARGE: Final = "TOO_LARGE"
 """The ``PeerError.code`` for a response that exceeds its size limit."""
@@ -23,7 +26,7 @@ class StatusError(PeerError):
 
     def __init__(self, message: str, *, status: int, retry_after: str) -> None:
         super().__init__(message, code=str(status))
-        # Like client-go, ignore the header's other form, a date.
+        # The header may also contain a date. Like client-go, ignore that form.
         seconds = float(retry_after) if retry_after.isdecimal() else 0.0
         self.retry_after_seconds = min(seconds, MAX_RETRY_AFTER_SECONDS)
 

@@ -1,6 +1,8 @@
 """Authenticates the binding gate by its service account token, if the gate runs on the host network.
 
-Its address does not identify it then, because an overlay network can hide the address of its node.
+The gate is numaplace's admission webhook, which announces each pod to the daemon before the pod is bound. The
+daemon normally recognizes the gate by its IP address (``adapters.apiserver.peers``). On the host network that
+does not work, because an overlay network can hide the address of the gate's node.
 """
 
 from __future__ import annotations

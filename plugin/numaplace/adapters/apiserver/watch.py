@@ -10,7 +10,8 @@
   for example after etcd was restored.
 - The pause grows after each failure, and has jitter, so that the nodes of a cluster do not all reconnect at
   once. The pauses are longest if a permission is missing or the API is not served. A single 401 or 403 does
-  not count, because a server that has just started rejects all clients until it has loaded its roles.
+  not count as a missing permission, because a server that has just started rejects all clients until it has
+  loaded its roles.
 """
 
 from __future__ import annotations
@@ -38,7 +39,8 @@ NOT_PERMITTED = frozenset({"401", "403"})
 MAX_EMPTY_WATCHES = 6
 """After this many consecutive watches without an event, list again.
 
-With the pauses, they take about half a minute, so a restart of the API server does not make all nodes list.
+With the pauses between them, these watches take about half a minute. A restart of the API server therefore
+does not make all nodes list again.
 """
 
 _NOT_ABOUT_THE_VERSION = NOT_PERMITTED | {UNAVAILABLE, "429", "CREDENTIALS"}
@@ -225,8 +227,8 @@ class Watch(Generic[T]):
                     self._observer.failed(error)
             if self._empty_watches >= MAX_EMPTY_WATCHES:
                 self._version, self._from_cache = "", False
-            # Reset the back-off only after a watch that has lasted. A server that ends each watch at once is
-            # thus treated like one that rejects it.
+            # Reset the back-off only if the attempt lasted longer than the longest pause. So if the server
+            # ends each watch at once, the pauses grow just as if it rejected them.
             if clock() - began > times.longest_pause:
                 backoff.reset()
             if resumed and code == GONE:

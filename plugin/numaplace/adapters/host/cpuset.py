@@ -41,7 +41,8 @@ def read_pods_cpuset(sysfs: Path) -> Cpuset:
 def _pods_group(root: Path) -> Path:
     """Find ``kubepods`` (cgroupfs driver) or ``[PARENT-]kubepods.slice`` (systemd); else return the root.
 
-    A change of the driver leaves the old cgroup behind, so choose the cgroup with the most pods.
+    When the kubelet's cgroup driver is changed, the old cgroup stays behind. So if several cgroups match, the
+    one with the most pods is chosen.
     """
     level = [root]
     for _ in range(_DEPTH):

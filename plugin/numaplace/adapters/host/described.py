@@ -40,8 +40,9 @@ class HostFunctions:
     def completed(self, stated: Collection[Function]) -> list[Function]:
         """Return the devices with the facts that the host has about them.
 
-        A device keeps its stated PCI path, if it has one. Its stated NUMA nodes are used only if the host has
-        none.
+        ``stated`` has what the caller already knows about each device. If the caller knows a device's PCI
+        path, that path is kept. For NUMA nodes, the host takes precedence, and the caller's are used only if
+        the host reports none.
         """
         ids = [DeviceId(one.id) for one in stated if one.id != one.address]
         # Resolving an id to an address reads the files of every GPU. A VF's id is its address, so VFs skip
@@ -58,7 +59,11 @@ class HostFunctions:
         return completed
 
     def rdma_nics(self, names: Iterable[str]) -> list[Function]:
-        """Return the NICs for these verbs devices (``uverbs0``) or PCI addresses, if they reach a network."""
+        """Return the NICs for these RDMA verbs devices (such as ``uverbs0``) or PCI addresses.
+
+        A NIC is left out if it has no active RDMA port, or if it only manages NVSwitches
+        (``adapters.host.switch_ports``).
+        """
         addresses = {name if PCI_ADDRESS.fullmatch(name) else self._verbs_address(name) for name in names}
         nics = (self._function_at(address) for address in addresses if PCI_ADDRESS.fullmatch(address))
         active = (nic for nic in nics if nic.rdma_names and not self._is_down(nic))
@@ -91,7 +96,7 @@ class HostFunctions:
         )
 
     def _is_down(self, nic: Function) -> bool:
-        """Return whether no port is active. A state reads like ``4: ACTIVE`` or ``1: DOWN``."""
+        """Return whether no port is active. A port's ``state`` file has text such as ``4: ACTIVE``."""
         directories = [f"{self._directory(nic.address)}/infiniband/{name}/ports" for name in nic.rdma_names]
         states = [read_text(f"{ports}/{port}/state") for ports in directories for port in names_in(ports)]
         return not any("ACTIVE" in state for state in states)

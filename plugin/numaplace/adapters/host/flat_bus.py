@@ -19,7 +19,10 @@ _EMULATED_PORT_VENDORS = ("0x1b36", "0x15ad")
 
 
 def is_flat(roots: HostRoots, located: LocatedResources) -> bool:
-    """Return whether the bus is flat and no valid topology file shows the GPU-NIC pairs. Reads files."""
+    """Return whether the bus is flat and no valid topology file shows the GPU-NIC pairs. Reads files.
+
+    ``located`` has each device's ``Site``, which is its position in the PCI tree (``core.model.pci``).
+    """
     gpus, nics = _sites(located, DeviceKind.GPU), _sites(located, DeviceKind.NIC)
     # With only one GPU or one NIC, there are no pairs to mix up. This also excludes a single integrated GPU,
     # which has no root port even on a real machine.

@@ -47,7 +47,8 @@ def by_pci_address(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 def by_gpu_uuid(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
     """Resolve ids that name an NVIDIA GPU, or a part of one, by its UUID or its device node."""
     addresses = addresses_by_name(roots.procfs)
-    # Resolve two levels, because GKE's nvidia0/gi1/vgpu0 is a share of a MIG instance of a card.
+    # Look up the id's parent, and also the parent's parent. For example, GKE's nvidia0/gi1/vgpu0 is a share
+    # of a MIG instance, which is itself a part of a card.
     parts = {id_: known.card for id_, known in known_ids(ids).items()}
     cards = {part: known.card for part, known in known_ids(set(parts.values())).items()}
     for id_ in ids:
@@ -57,7 +58,10 @@ def by_gpu_uuid(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 
 
 def by_parent_id(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
-    """Resolve ids that contain the name of a card, through the sysfs class that their format implies."""
+    """Resolve ids that contain the name of their card, as ``card0-3`` contains ``card0``.
+
+    The id's format determines the directory of ``/sys/class`` in which that name is looked up.
+    """
     for id_, known in known_ids(ids).items():
         name, directory = known.card or id_, known.format.sysfs_class
         if directory and _NAME.fullmatch(name):
@@ -138,7 +142,8 @@ def places_by_resource(
 ) -> PlacesByResource:
     """Locate the devices of several resources.
 
-    ``sockets`` are the names of the plugins' sockets, which identify the plugins whose ids are IOMMU groups.
+    ``sockets`` are the file names of the device plugins' sockets. They show whether a resource is served by a
+    plugin that uses IOMMU group numbers as ids.
     """
     common = find_places(roots, [id_ for some in ids.values() for id_ in some])
     found = {name: {id_: common[id_] for id_ in some if id_ in common} for name, some in ids.items()}

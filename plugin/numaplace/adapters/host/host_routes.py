@@ -22,8 +22,9 @@ _OPEN_VSWITCH = "ovs-system"
 
 
 def default_route_carriers(roots: HostRoots) -> Mapping[str, str] | None:
-    """Map each network device that carries a default route to the device that the route itself names.
+    """Map each network device that carries a default route to the device that the route names.
 
+    For example, if the route goes through ``bond0``, both ``bond0`` and its member ``eth0`` map to ``bond0``.
     Return ``None`` if the host's routes are not visible from here.
     """
     directory = roots.procfs / _HOST_NET

@@ -45,8 +45,9 @@ class Hysteresis:
 class Tracked:
     """A device as it is published, with a change that is waiting for confirmation.
 
-    ``scans`` counts the consecutive scans, beginning at ``since_seconds``, in which the device was
-    ``missing`` or had a different health. It is 0 if the last scan agreed with the published device.
+    ``scans`` counts the consecutive scans that have disagreed with the published device, and is 0 if the last
+    scan agreed. ``since_seconds`` is the time of the first of these scans. ``missing`` is true if they did
+    not find the device, and false if they found it with a different health.
     """
 
     device: Device
@@ -139,7 +140,10 @@ class Inventory:
 
 @dataclass(frozen=True, slots=True)
 class InventoryChange:
-    """The result of an update. ``changed`` is true if the published devices or their edits have changed.
+    """The result of ``Inventory.update``.
+
+    ``changed`` is true if anything about the published devices has changed, including the variables, mounts
+    and device nodes that containers get.
 
     ``without_topology`` are the devices without a NUMA node that no earlier update has reported, so that each
     is logged only once. A device is reported again if it was removed and has returned.

@@ -34,7 +34,10 @@ class Machine:
     def allocator(
         self, cpus: CpuTopology | None, settings: PlacementSettings, *, reserved_millicores: int
     ) -> Allocator:
-        """Return the allocator of ``nri.mode: exclusive``; ``InputError`` if the settings do not fit."""
+        """Return the allocator of CPUs and memory for ``nri.mode: exclusive``.
+
+        Raises ``InputError`` if the settings do not fit this machine.
+        """
         if cpus is None:
             raise InputError("nri.mode exclusive: the cores of the CPUs cannot be read in host.sysfs")
         sizes = self.memory
@@ -70,9 +73,10 @@ def read_machine(sysfs: Path, procfs: Path, *, memory: bool) -> Machine:
 def _has_gpu_memory(sysfs: Path, procfs: Path) -> bool:
     """Return whether NUMA nodes without CPUs may be the memory of NVIDIA GPUs.
 
-    The driver names only one NUMA node per GPU, while MIG instances have further ones. So if it names any,
-    all NUMA nodes without CPUs count. If the driver's files are not visible, any NVIDIA GPU on the PCI bus is
-    enough. That errs on the safe side, because CUDA does not start without these NUMA nodes.
+    The driver names only one NUMA node for each GPU, but MIG instances have further NUMA nodes. So if the
+    driver names any NUMA node, all NUMA nodes without CPUs count as GPU memory. If the driver's files are not
+    visible, they count as GPU memory whenever the PCI bus has an NVIDIA GPU. That errs on the safe side,
+    because CUDA does not start if a container is denied these NUMA nodes.
     """
     gpus = procfs / "driver/nvidia/gpus"
     if addresses := names_in(gpus):

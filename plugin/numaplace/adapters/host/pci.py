@@ -87,8 +87,8 @@ class PciBus:
         """
         wanted = tuple(classes)
         known, self._known = self._known, {}
-        # Detect replaced entries. sysfs gives a new entry a new inode. Other file systems may reuse the
-        # inode, but they change the directory's stamp.
+        # Detect a function that was replaced at the same address. In sysfs, the new entry has a new inode.
+        # Other file systems may reuse the inode, but there the directory's modification time changes.
         directory = file_stamp(self.directory)
         for address, inode in inodes_in(self.directory):
             path = f"{self.directory}/{address}"

@@ -5,11 +5,13 @@ a link to ``.../pci0000:15/0000:15:01.0/.../0000:17:00.0``. Inside a virtual mac
 switches, so the paths of an NCCL topology file take precedence if there is one. The file's NUMA nodes are
 used only where sysfs has none.
 
-Cloud providers' files omit some functions, because NCCL completes them from sysfs
-(``ncclTopoGetXmlFromSys``). A path from sysfs shares no part with the file's paths, so such a function is
-attached to an *anchor* that the file names: function 0 of its card, or else the nearest bridge above it. For
-example, a file lists only a switch and its NICs. sysfs has a GPU below that switch, so the GPU gets the
-switch's path from the file, followed by the rest of its own.
+Cloud providers' files omit some functions, because NCCL adds those from sysfs (``ncclTopoGetXmlFromSys``).
+The sysfs path of an omitted function cannot be used as it is, because it has no part in common with the
+file's paths. Instead, the function's path is derived from an *anchor* that the file does list. The anchor is
+function 0 of the same card, or else the nearest bridge above the function.
+
+For example, a file lists only a switch and its NICs, while sysfs also shows a GPU below that switch. The
+GPU's path is then the switch's path from the file, followed by the rest of the GPU's sysfs path.
 """
 
 from __future__ import annotations
@@ -59,7 +61,8 @@ _INTEL, _ACCELERATOR = "8086", "12"
 class Place:
     """A function's PCI path and kind. The path is empty if it is unknown.
 
-    ``hive`` and ``manages_switches`` mean the same as in ``Device``.
+    ``hive`` is the id of an AMD GPU's XGMI hive, a set of directly linked GPUs. ``manages_switches`` is true
+    for a port that looks like a NIC, but only manages NVSwitches (``adapters.host.switch_ports``).
     """
 
     path: PciPath = ()
@@ -69,7 +72,11 @@ class Place:
 
 
 PlacesByResource = Mapping[ResourceName, Mapping[DeviceId, Place]]
-"""An id is unique only within its resource: ``7`` may be an IOMMU group in one, and a counter in another."""
+"""The ``Place`` of each device, by resource and id.
+
+The resource is part of the key because an id is unique only within its resource. For example, ``7`` may be an
+IOMMU group in one resource, while another resource simply numbers its devices.
+"""
 
 
 class PciPlaces:
@@ -85,7 +92,10 @@ class PciPlaces:
         self._file_nodes: Mapping[str, int] = {}
         self._absent_nodes: list[int] = []
         self.problems: tuple[str, ...] = ()
-        """The topology file's errors at the last ``refresh``. Meanwhile, its last valid content is kept."""
+        """The topology file's errors at the last ``refresh``.
+
+        While the file has errors, its last valid content stays in use.
+        """
 
     def refresh(self) -> None:
         """Read the topology file, if it has changed."""
@@ -107,7 +117,10 @@ class PciPlaces:
         return path or self._sysfs_path(physfn or address)
 
     def _anchored(self, address: str, physfn: str) -> tuple[str, PciPath]:
-        """Return a function's anchor in the topology file, and the resulting path; both empty without one."""
+        """Return a function's anchor in the topology file, and the path that follows from it.
+
+        Both are empty if the function has no anchor. A function that the file lists is its own anchor.
+        """
         if not self._file_paths:
             return "", ()
         function = physfn or address
@@ -131,11 +144,13 @@ class PciPlaces:
         return () if bridge is None else tuple(parts[bridge:])
 
     def stated_node(self, address: str) -> int | None:
-        """Return the NUMA node of the function's anchor in the topology file; ``None`` if sysfs has one.
+        """Return the NUMA node that the topology file gives to the function's anchor, if there is one.
 
-        NCCL also prefers sysfs. If the file names any NUMA node that the host lacks, all of its NUMA nodes
-        are ignored. Otherwise only some devices of a resource would have a NUMA node, and the Topology
-        Manager might reject pods that need the others.
+        Return ``None`` if sysfs has a NUMA node for the function, because NCCL also prefers sysfs.
+
+        If the file names any NUMA node that the host lacks, all NUMA nodes in the file are ignored. Otherwise
+        only some devices of a resource would have a NUMA node, and the Topology Manager might reject pods
+        that need the other devices.
         """
         if not self._file_nodes or self._absent_nodes:
             return None
@@ -185,7 +200,8 @@ class PciPlaces:
     def hive_of(self, address: str) -> str:
         """Return the id of an AMD GPU's XGMI hive; empty without one.
 
-        KFD's topology has it too, but only for processes whose device cgroup allows the GPU.
+        The topology of AMD's compute driver (KFD) also has the id, but shows it only to processes whose
+        device cgroup allows the GPU.
         """
         hive = read_int(f"{self._directory}/{address}/xgmi_hive_info/xgmi_hive_id")
         return str(hive) if hive else ""

@@ -19,7 +19,7 @@ class GpuSpec:
 
 @dataclass(frozen=True, slots=True)
 class DeclaredSpec:
-    """Devices listed in a YAML file; the file is read at each scan, not here."""
+    """The devices that a YAML file lists. Only the path is stored, because the scans read the file."""
 
     file: Path
 

@@ -4,9 +4,10 @@ The daemon writes a record before it attaches to a plugin, and holds a lock on t
 A record without a lock is *abandoned*. Records are not synced to the disk, because they mean nothing after a
 restart of the kubelet.
 
-Finally, numaplace may *hand the resource back*: it registers the plugin's socket on the plugin's behalf. The
-kubelet then opens a second ListAndWatch stream to the plugin, which is called a *further stream*. That can
-harm some plugins, so a copy of the record is kept for ``doctor``.
+When it stops watching a plugin, numaplace may *hand the resource back*: it registers the plugin's socket on
+the plugin's behalf. The kubelet then opens a second ListAndWatch stream to the plugin, which is called a
+*further stream*. Such a stream can harm some plugins, so a copy of the record is kept, and
+``numaplace doctor`` reports it.
 
 Other releases read these files after an upgrade or a rollback, so a new field needs a default.
 """
@@ -43,7 +44,12 @@ FURTHER_STREAMS = "handed-back"
 
 
 class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
-    """The node just before numaplace attached. Paths are relative to the kubelet's plugin directory."""
+    """The state of the node just before numaplace attached to the plugin of ``resource``.
+
+    ``socket`` is the path of the plugin's socket. ``plugin`` and ``kubelet`` identify the socket files of the
+    plugin and of the kubelet, so that a restart of either can be detected. All paths are relative to the
+    kubelet's device plugin directory.
+    """
 
     resource: ResourceName
     socket: str
@@ -82,7 +88,10 @@ class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
         return Plugin.SAME if socket == self.plugin else Plugin.RESTARTED
 
     def has_none_of(self, ids: Collection[DeviceId]) -> bool:
-        """Return whether these devices are another plugin's. An empty list on either side proves nothing."""
+        """Return whether none of these ids is in the record, which shows that another plugin offers them.
+
+        Return false if ``ids`` is empty or the record has no ids, because that proves nothing.
+        """
         return bool(ids and self.device_ids) and self.device_ids.isdisjoint(ids)
 
 

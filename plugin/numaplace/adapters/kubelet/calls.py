@@ -88,8 +88,9 @@ class SocketCalls:
                 result = await in_slices(decode(reply))
             if self._largest_bytes > LARGE_BYTES > 2 * len(reply):
                 self._largest_bytes = 0
-                # Responses are small again after a large one, so return the freed memory to the system. Do it
-                # after a delay, because other objects still refer to the large response's content.
+                # Responses are small again after a large one, so return the freed memory to the operating
+                # system. Wait a moment first, because other objects still refer to the large response's
+                # content.
                 asyncio.get_running_loop().call_later(GIVE_BACK_SECONDS, give_back)
         except PeerError as error:
             self._observe(method, error.code)

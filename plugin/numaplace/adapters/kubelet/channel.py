@@ -87,16 +87,17 @@ async def start_server(server: aio.Server) -> None:
 
 
 async def stop_server(server: aio.Server, grace_seconds: float | None) -> None:
-    """Stop a server, and defer a cancellation until it has stopped, for at most ``grace_seconds``.
+    """Stop a server, and give its pending calls ``grace_seconds`` to finish.
 
-    grpcio waits with Python 3.11's ``wait_for``, which loses a cancellation that arrives just as the server
-    stops. The cancelled task would then keep running.
+    If the calling task is cancelled meanwhile, the cancellation takes effect after the server has stopped.
+    This is needed because grpcio waits with Python 3.11's ``wait_for``, which loses a cancellation that
+    arrives just as the server stops. The cancelled task would then keep running.
     """
     await to_the_end(server.stop(grace_seconds))
 
 
 async def to_the_end(operation: Coroutine[Any, Any, None]) -> None:
-    """Run an operation that must not be cancelled. If the caller is cancelled, wait for it first."""
+    """Run an operation to its end. If the caller is cancelled, that takes effect only afterwards."""
     task = asyncio.create_task(operation)
     try:
         await asyncio.wait({task})

@@ -117,8 +117,9 @@ def _read(directory: Path) -> _Data:
 def _blocks(entry: _Entry) -> Iterator[DeviceBlock]:
     """Yield one block of devices for each NUMA node of the entry.
 
-    The kubelet files devices without a NUMA node under -1. A device that belongs to several NUMA nodes
-    appears in the block of each.
+    The kubelet lists devices without a NUMA node under -1. A device that belongs to several NUMA nodes
+    appears in the block of each. An entry for the marker, numaplace's placeholder device (``core.steering``),
+    yields nothing.
     """
     resource = ResourceName(entry.resource_name)
     if resource == MARKER:

@@ -15,11 +15,14 @@ A starting kubelet removes the sockets in the device plugin directory, but not i
 OWN_PREFIX = "numaplace-"
 """The prefix of the names of numaplace's sockets."""
 ATTACH_RECORDS = "attached"
-"""The directory of ``attach_records``, in ``OWN_DIRECTORY``."""
+"""The subdirectory of ``OWN_DIRECTORY`` that holds the files of ``adapters.kubelet.attach_records``."""
 REGISTRY_DIRECTORY = "plugins_registry"
 """The plugin watcher's directory, beside the device-plugin directory."""
 ATTACH_FROM_MINOR = 31
-"""The oldest kubelet on which numaplace attaches: returning a resource to its plugin is tested from here."""
+"""The oldest minor version of the kubelet on which numaplace attaches to a plugin (``core.attaching``).
+
+Returning a resource to its plugin is not tested with older versions.
+"""
 FALLS_BACK_FROM_MINOR = 37
 """From this version on, the kubelet returns to a resource's older endpoint when a newer one disconnects."""
 LIST_LIMIT_BYTES = 4 * 1024 * 1024

@@ -20,7 +20,10 @@ _MAX_VARINT_BITS = 70
 """A varint has at most 10 bytes of 7 bits."""
 
 _PACKED_BYTES_PER_FIELD = 8
-"""A packed list of numbers counts as one field for each 8 bytes. Each byte takes up to 8 once parsed."""
+"""A packed list of numbers counts as one field for every 8 bytes on the wire.
+
+Each of those bytes may be a number, which takes up to 8 bytes of memory once it is parsed.
+"""
 
 _VARINT, _EIGHT_BYTES, _DELIMITED, _GROUP_START, _GROUP_END, _FOUR_BYTES = range(6)
 
@@ -43,9 +46,9 @@ def has_too_many_fields(raw: bytes, kind: type[Message]) -> bool:
 
 
 def _left_after(raw: bytes, position: int, end: int, kind: Descriptor, left: int) -> int:
-    """Count the fields from ``position`` to ``end``, and return how many of the ``left`` allowed remain.
+    """Count the fields from ``position`` to ``end``, and subtract their number from the allowance ``left``.
 
-    The result is negative if there are too many fields.
+    Return the remaining allowance, which is negative if there are too many fields.
     """
     messages, packed = _messages_in(kind), _packed_in(kind)
     open_groups = 0

@@ -43,15 +43,16 @@ class SocketOwners:
     def surplus(
         self, *, served: Collection[ResourceName], is_endpoint: Callable[[Path], object] = has_listener
     ) -> list[Path]:
-        """Return the unknown endpoints, if there are so many that some resource must have two plugins.
+        """Return the unknown sockets in use, if there are so many that a resource must have two plugins.
 
-        Each socket serves one resource. Beside ``nvidia-gpu.sock``, the unknown ``kvm.sock`` is harmless if
-        the kubelet also has ``devices.kubevirt.io/kvm``. If ``shared-gpu.sock`` joins them without a third
-        resource, both unknown sockets are returned.
+        Each socket serves one resource, so each unknown socket can be explained by one resource that has no
+        known socket. For example, a node has ``nvidia-gpu.sock`` and the unknown ``kvm.sock``. That is
+        harmless if the kubelet also has the resource ``devices.kubevirt.io/kvm``. If the unknown
+        ``shared-gpu.sock`` then appears without a third resource, both unknown sockets are returned.
 
         ``served`` are resources whose server is known, for example because numaplace serves them itself. They
-        cannot account for an unknown socket. A socket that is named after such a resource still belongs to
-        it.
+        cannot explain an unknown socket, but a socket that is named after one of them is still not unknown.
+        ``is_endpoint`` tests whether a socket is in use.
         """
         without_socket = [
             resource
@@ -117,7 +118,7 @@ def socket_names(directories: Iterable[Path]) -> list[str]:
 
 
 def vendor_at(socket: Path, resource: ResourceName) -> str:
-    """Return ``KnownPlugin.vendor`` of the plugin at this socket."""
+    """Return the name that the chart's ``relay.vendors`` has for the plugin at this socket, or ""."""
     plugin = own_plugin_at(socket.name, resource)
     return plugin.vendor if plugin else ""
 

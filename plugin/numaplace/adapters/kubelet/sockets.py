@@ -38,7 +38,10 @@ class SocketIdentity(NamedTuple):
 
     @property
     def age_seconds(self) -> float:
-        """Never negative: a node's clock may be set back soon after its boot."""
+        """The time since the socket was created.
+
+        The result is never negative, although a node's clock may be set back soon after its boot.
+        """
         return max(time.time() - self.modified_ns / 1e9, 0.0)
 
 
@@ -120,8 +123,8 @@ def foreign_listener(path: Path) -> str:
 def trusted_listener(path: Path) -> int:
     """Return the pid of the process that listens at a socket, if it runs as root or as numaplace's user.
 
-    Otherwise return 0. The result is also 0 if the process is not visible from here, as a host process is not
-    from a container.
+    Otherwise return 0. The result is also 0 if the process is in a PID namespace that is not visible from
+    here. For example, a container cannot see the host's processes.
     """
     try:
         found = _listener(path)

@@ -34,12 +34,13 @@ LONGEST_SECONDS = 1.0
 SYNCHRONIZE_SHARE = 0.9
 """Synchronize gets this fraction of the runtime's timeout.
 
-It is nearly all, because the connection is useless without the list of containers that Synchronize delivers.
+Synchronize gets nearly the whole timeout, because the connection is useless without the list of containers
+that it delivers.
 """
 ENVIRONMENT_SHARE = 0.4
 """Finding a new container's environment variables may take this fraction of the plugin's time limit.
 
-That time is in addition to the plugin's own, so the variables cannot make the plugin late.
+This time is not deducted from the plugin's time limit, so a slow lookup cannot make the plugin late.
 """
 MAX_LISTED = 100_000
 """The most pods and containers that Synchronize may list.

@@ -1,8 +1,10 @@
 """Repeats the updates of starting containers once they have started, because the runtime may lose them.
 
-containerd skips an update of a container that it has not stored yet. After that, and until the container
-runs, an update changes only the OCI spec, which runc may have read already (``updateContainerResources``). In
-neither case does containerd report an error.
+containerd can lose an update in two ways, and reports no error for either:
+
+- If it has not stored the container yet, it skips the update.
+- If the container is stored but not yet running, the update changes only the OCI spec, which runc may have
+  read already (``updateContainerResources``).
 """
 
 from __future__ import annotations
@@ -34,7 +36,8 @@ class RepeatedUpdates:
     """
 
     def __init__(self) -> None:
-        # For each container that may lose updates now, the merged updates that it has been sent meanwhile.
+        # The containers whose updates the runtime may lose at present. Each value merges the updates that
+        # were sent for the container during that time, and is ``None`` if there were none.
         self._maybe_lost: dict[str, Update | None] = {}
         self._due: dict[str, Update] = {}
         self._any_due = asyncio.Event()
@@ -84,8 +87,9 @@ class RepeatedUpdates:
             await self.between_calls.wait()
             self._any_due.clear()
             if due := self.with_due(()):
-                # The runtime may apply a later response before this call, which would then overwrite newer
-                # values. So treat these containers as starting, to repeat any such update afterwards.
+                # The runtime may process this call after a later response of the plugin. The call's older
+                # values would then overwrite the newer ones. So treat these containers as starting: any
+                # update that is sent for them during the call is repeated afterwards.
                 for one in due:
                     self.starting(one.container_id)
                 await send(due)

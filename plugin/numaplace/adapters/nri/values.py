@@ -35,7 +35,7 @@ class Runtime:
 
     @property
     def forgets_updates(self) -> bool:
-        """Whether a restart makes the runtime report each container's original resources, without updates.
+        """Whether the runtime forgets updates when it restarts, and reports the original resources again.
 
         CRI-O does that (``ContainerServer.UpdateContainerLinuxResources``, v1.34.0).
         """

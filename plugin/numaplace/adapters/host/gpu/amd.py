@@ -77,8 +77,9 @@ def _gpu_of_render_nodes(sysfs: Path) -> dict[str, str]:
 def _gpu_at(sysfs: Path, slot: str, function: int) -> str:
     """Return the PCI address of the GPU for the slot and function of a KFD location id.
 
-    Older kernels write the partition's number in place of the function's, so fall back to function 0 if the
-    address is not a GPU. Newer kernels write it into bits 31 to 28.
+    Older kernels write the partition's number where the function's number belongs. So if the resulting
+    address is not a GPU, function 0 is used instead. Newer kernels write the partition's number into bits 31
+    to 28 of the location id, which the caller ignores.
     """
     address = f"{slot}.{function}"
     return address if link_name(sysfs / PCI_DEVICES / address / "driver") == _DRIVER else f"{slot}.0"

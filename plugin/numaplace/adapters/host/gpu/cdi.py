@@ -39,7 +39,10 @@ class CdiCatalog:
         return frozenset().union(*(names for _, names in self._parsed.values()))
 
     def _entry(self, path: Path) -> tuple[tuple[int, ...], frozenset[str]] | None:
-        """Return a file's stamp and device names; ``None`` if it cannot be read, so the next call retries."""
+        """Return a file's ``file_stamp`` and the device names in it.
+
+        Return ``None`` if the file cannot be read. Nothing is cached then, so the next call tries again.
+        """
         stamp = file_stamp(path)
         known = self._parsed.get(path)
         if stamp is None or (known and known[0] == stamp):

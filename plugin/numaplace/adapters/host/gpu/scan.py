@@ -22,7 +22,7 @@ from numaplace.core.model.pci import DeviceKind
 class GpuSource:
     """Offers one vendor's GPUs, if they are bound to a driver with which containers can use them.
 
-    The partitions of one GPU form a group.
+    The partitions of one GPU all have the GPU's PCI address as their ``Device.group``.
     """
 
     def __init__(self, spec: GpuSpec, *, resource: ResourceName, roots: HostRoots) -> None:

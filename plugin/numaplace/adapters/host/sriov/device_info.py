@@ -1,7 +1,8 @@
 """Device-info files, from which Multus adds a device's PCI address to a pod's ``network-status`` annotation.
 
-Name and format are those of the Device Information Specification 1.1.0 (``getDPDeviceInfoPath`` in
-network-attachment-definition-client); the fields are those of the SR-IOV plugin's ``StoreDeviceInfoFile``.
+The files' names and format follow the Device Information Specification 1.1.0 (``getDPDeviceInfoPath`` in
+network-attachment-definition-client). They have the same fields as the files that the SR-IOV plugin writes in
+``StoreDeviceInfoFile``.
 """
 
 from __future__ import annotations

@@ -103,7 +103,8 @@ def _rdma(card: NetworkFunction, devfs: Path) -> Provided:
 
 
 def _vhost(devfs: Path) -> Provided:
-    # A device node that is missing on the host would fail the container. As upstream, add none of them then.
+    # A container would fail to start with a device node that the host lacks. So if either node is missing,
+    # add neither, as the SR-IOV plugin does.
     nodes = () if missing_vhost_nodes(devfs) else tuple(DeviceNode.below_dev(name) for name in VHOST_NODES)
     return Provided({"net-mount": "/dev/vhost-net", "tun-mount": "/dev/net/tun"}, nodes)
 
@@ -113,4 +114,7 @@ DRIVERS: Mapping[str, tuple[str, Callable[[NetworkFunction], Provided]]] = {
     "igb_uio": ("uio", _uio),
     "uio_pci_generic": ("uio", _uio),
 }
-"""For each userspace driver, its provider's name in ``_INFO`` and its function. Kernel drivers have none."""
+"""For each userspace driver, the provider's name in ``_INFO`` and the function that builds its entry.
+
+Kernel drivers have no provider.
+"""

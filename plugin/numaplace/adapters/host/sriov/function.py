@@ -34,7 +34,10 @@ class PhysicalFunction:
 
     @cached_property
     def indexes(self) -> Mapping[str, int]:
-        """The index of each VF, by address. It comes from the link's name, because indexes may have gaps."""
+        """The index of each VF, by its PCI address.
+
+        The index is taken from the name of the link ``virtfn<N>``, because the indexes may have gaps.
+        """
         return {
             link_name(f"{self.path}/{name}"): int(match[1])
             for name in names_in(self.path)
@@ -44,10 +47,12 @@ class PhysicalFunction:
 
 @dataclass(frozen=True, slots=True)
 class NetworkFunction:
-    """A network function that may be offered. If it is not a VF of a visible PF, it is its own ``pf``.
+    """A network function that may be offered as a device.
 
-    Its own network devices, which may not be visible, are read on demand. That saves time, because every
-    resource examines all functions of the host, but selects only a few.
+    ``pf`` is the PF of a VF. For a function without a visible PF, ``pf`` describes the function itself.
+
+    The function's own network devices are read on demand, and may not be visible at all. Reading them on
+    demand saves time, because every resource examines all functions of the host, but selects only a few.
     """
 
     function: PciFunction

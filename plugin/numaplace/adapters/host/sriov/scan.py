@@ -25,11 +25,13 @@ ROUTES_UNKNOWN = "the host's routes cannot be read, and it may carry the default
 
 
 class SriovSource:
-    """Offers the network functions that a ``SriovSpec`` selects. Ids are PCI addresses, and groups are PFs.
+    """Offers the network functions that a ``SriovSpec`` selects.
 
-    These functions are VFs and, if ``Selection`` allows it, whole cards without VFs. A VF that is passed into
-    a virtual machine looks like a whole card there. A function that carries the host's default route is never
-    offered.
+    A device's id is its PCI address, and its ``group`` is the address of its PF.
+
+    The source offers VFs and, if ``Selection`` allows it, whole cards that have no VFs. Inside a virtual
+    machine, a VF that was passed through looks like a whole card. A function that carries the host's default
+    route is never offered.
 
     Between scans, the source remembers the names of each PF's network devices (see ``read_pf``), and which
     PFs have had VFs.
@@ -119,7 +121,8 @@ class SriovSource:
             return LeftOut(card.address, "no driver is bound", transient=True)
         selectors = self._selection.selected_by(card)
         if selectors == NOT_REQUESTED:
-            # NOT_REQUESTED suggests wholeCards. That would not help for a card that the host needs.
+            # The text of NOT_REQUESTED advises setting wholeCards. That would not help if the host needs the
+            # card, so give that reason instead.
             return LeftOut(card.address, self._needed_by_host(card) or NOT_REQUESTED)
         if isinstance(selectors, str):
             # The mismatch may be transient: the PF's network device may be in a pod, which hides its name.

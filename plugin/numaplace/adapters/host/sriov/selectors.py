@@ -1,8 +1,9 @@
 """Decides whether a network function belongs to a resource. Each selector returns why it does not match.
 
-A function must match all selectors of a set, and within a selector any one entry. These are the semantics of
-the SR-IOV network device plugin, with one exception: if several entries name the same PF, all of them count,
-while that plugin uses only the first.
+A resource has one or more *sets* of selectors. To match a set, a function must match every selector in it. To
+match a selector, it must match any one of the selector's entries. These are the semantics of the SR-IOV
+network device plugin, with one exception: if several entries name the same PF, all of them count here, while
+that plugin uses only the first.
 """
 
 from __future__ import annotations
@@ -25,8 +26,9 @@ NOT_REQUESTED = "a whole card, and the selectors are for VFs: set wholeCards: tr
 class Selection:
     """Selects the functions of one resource, and remembers between scans which sets of selectors are for VFs.
 
-    A pod that requests a VF must not get a whole card. So unless ``whole_cards`` is set, a set of selectors
-    offers a card only if the set names the card's address or slot, or if the set is not for VFs.
+    A pod that requests a VF must not get a whole card. A set is *for VFs* once a scan has shown that it
+    selects VFs, or will select them when they are created (see ``_is_for_vfs``). Unless ``whole_cards``
+    decides the matter, such a set offers a whole card only if it names the card's PCI address or slot.
     """
 
     def __init__(self, spec: SriovSpec) -> None:

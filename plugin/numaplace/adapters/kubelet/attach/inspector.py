@@ -27,9 +27,10 @@ from numaplace.util.patience import patient_timeout
 from numaplace.util.threads import in_thread
 
 RESTART_SECONDS = 2.0
-"""A plugin is *steady* if its socket has not changed for this long: it has registered, or has exited.
+"""A plugin is *steady* if its socket has not changed for this long.
 
-NVIDIA's plugin restarts at once on SIGHUP. The kubelet finds a socket in ``plugins_registry`` within 1 s.
+By then, the plugin has either registered with the kubelet or really exited. NVIDIA's plugin restarts at once
+on SIGHUP, and the kubelet finds a socket in ``plugins_registry`` within 1 s.
 """
 LONGEST_WAIT_SECONDS = 6.0
 """The longest wait for a plugin to become steady. A plugin that keeps restarting never does."""
@@ -53,8 +54,8 @@ class Inspector:
         self._changed_at = time.monotonic()
 
     async def inspect(self) -> Inspection:
-        # Check steadiness before the devices too. Otherwise they might be read before a restarted plugin has
-        # sent its first list.
+        # Check before and after reading the devices that the plugin is steady. Otherwise the devices might be
+        # read before a restarted plugin has sent its first list.
         was_steady = self._is_steady()
         devices = await self._devices()
         has_second_plugin = await self._has_second_plugin()

@@ -3,8 +3,9 @@
 numaplace registers a link instead of its own socket, and then points the link at the device plugin's socket.
 If numaplace exits, the kubelet dials the same path again, and so reaches the plugin.
 
-Each registration has a link of its own, because the kubelet may still call the plugin through the previous
-link. A link outlives its daemon and its ``AttachRecord``, until the kubelet has accepted a later link.
+Each registration has its own link, because the kubelet may still call the plugin through the previous link.
+For the same reason, a link is kept after its daemon has exited and its ``AttachRecord`` is gone. It is
+removed only when the kubelet has accepted a later link.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class Links:
         self.create(socket).replace(link)
 
     def to(self, socket: Path) -> Path:
-        """Return a link to the socket. An existing link is preferred, because it needs no writable disk."""
+        """Return a link to the socket. An existing link is reused, which also works on a read-only disk."""
         for link in self._all():
             # SELinux can hide the link of an earlier pod.
             with suppress(OSError):

@@ -77,9 +77,10 @@ class Registrations:
 
         A kubelet before 1.37 then marks the devices as unhealthy. A newer kubelet picks a remaining endpoint.
 
-        ``unless`` is called when the kubelet requests the server's options, and makes the registration fail
-        if it returns true. That is the last chance to withdraw, and in a daemon that is starved of CPU it
-        comes long after the call of this method.
+        ``unless`` is called when the kubelet requests the server's options. If it returns true, the
+        registration fails. That moment is the last chance to withdraw the registration. The late check
+        matters if the daemon is starved of CPU, because much time may then have passed since this method was
+        called.
         """
 
         async def empty_options(_request: bytes, context: grpc.aio.ServicerContext[bytes, bytes]) -> bytes:

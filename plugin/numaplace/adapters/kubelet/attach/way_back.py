@@ -1,12 +1,12 @@
 """Returns a resource to its device plugin when numaplace detaches, on a kubelet before 1.37.
 
-Such a kubelet does not return to the plugin by itself. After numaplace has attached, it also misses the
-plugin's exit. The *way back* is the sequence of steps that makes up for both. ``core.attaching`` chooses the
-steps and explains the kubelet's rules, and this module runs them.
+Such a kubelet has two gaps. It does not go back to calling the plugin by itself, and once numaplace has
+attached, it no longer notices when the plugin exits. The *way back* is the sequence of steps that closes both
+gaps. ``core.attaching`` chooses the steps and explains the kubelet's rules, and this module runs them.
 
-A step may report the plugin's exit to the kubelet, or *hand the resource back*, which means that numaplace
-registers the plugin's socket on the plugin's behalf. Until then, an ``AttachRecord`` on the node tells any
-daemon that the plugin must be watched.
+One step reports the plugin's exit to the kubelet. Another step *hands the resource back*, which means that
+numaplace registers the plugin's socket on the plugin's behalf. As long as the kubelet would miss the plugin's
+exit, an ``AttachRecord`` on the node tells any daemon to watch the plugin.
 """
 
 from __future__ import annotations
@@ -40,7 +40,10 @@ EXIT_REPORTED = "told the kubelet that the resource's device plugin has exited"
 STEP_FAILED = "a step of attaching or leaving has failed"
 
 Steps = Mapping[Phase, Callable[[], Awaitable[Outcome | None]]]
-"""The step for each phase. Returning ``None`` means success, and ``PeerError`` or ``OSError`` failure."""
+"""The step for each phase.
+
+A step that returns ``None`` has succeeded. A step that raises ``PeerError`` or ``OSError`` has failed.
+"""
 
 _LOG = logging.getLogger(__name__)
 
@@ -193,12 +196,14 @@ async def sparing_returned_plugin(
 ) -> AsyncIterator[None]:
     """Protect a plugin that has registered with the kubelet again, while the caller ends its own stream.
 
-    The plugin was redirected: it used to register with numaplace. Now it is the kubelet's current client, so
-    a kubelet before 1.37 would disconnect it when numaplace's ListAndWatch stream ends. Clearing the client
-    first prevents that.
+    This applies to a *redirected* plugin, which used to register with numaplace instead of the kubelet. Its
+    new registration has made it the kubelet's current client for the resource (see ``core.attaching``). A
+    kubelet before 1.37 would therefore disconnect the plugin when numaplace's ListAndWatch stream ends.
+    Clearing the current client first prevents that.
 
-    A record is written only if the kubelet is known to be older than 1.37. With a record, the last daemon to
-    exit would hand the resource back, which opens another stream that 1.37 does not need.
+    A record is written only if the kubelet is known to be older than 1.37. A record makes the last daemon
+    hand the resource back when it exits. That opens a second stream to the plugin, which is unnecessary from
+    1.37 on.
     """
     socket = certain_sockets([resource], [directory], named={}).get(resource)
     kubelet = socket_identity(directory / KUBELET_SOCKET)

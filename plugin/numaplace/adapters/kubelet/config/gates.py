@@ -267,7 +267,10 @@ def is_unknown(name: str, minor: int) -> bool:
 
 
 def may_be_backported(name: str, minor: int) -> bool:
-    """Return whether a kubelet before 1.37 may have this later gate from a patch release or a distributor."""
+    """Return whether a kubelet before 1.37 might know this gate, although it belongs to a later version.
+
+    A patch release or a distributor may have backported the gate.
+    """
     gone = any(name in gates for since, gates in _REMOVED_IN.items() if since <= minor)
     return minor not in GATES and name in KNOWN_GATES and not gone
 

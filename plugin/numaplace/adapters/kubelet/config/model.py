@@ -1,8 +1,9 @@
 """What is known about a node's kubelet, and the model of its resource managers that is built from that.
 
-*Steering* withholds some devices' topology, so that the kubelet aligns a pod on a chosen NUMA node. It uses
-this model to predict what the kubelet will do. A part of the model that is not known for certain is left out,
-and the reason is recorded. Nothing is withheld then.
+*Steering* publishes some devices without their NUMA nodes, so that the kubelet aligns a pod on a chosen NUMA
+node (``core.steering``). It uses this model to predict what the kubelet will do. If a part of the model is
+not known for certain, that part is left out, and the reason is recorded. Steering then publishes all devices
+with their NUMA nodes.
 """
 
 from __future__ import annotations
@@ -49,8 +50,9 @@ class KnownKubelet:
     """What is known about the kubelet: its settings, their ``source``, and its version.
 
     - If ``settings`` is ``None``, ``problem`` says why, as a clause for a message.
-    - ``transient`` means that the problem may not last, such as a server that did not respond. If there are
-      settings nevertheless, they come from the file, and are used until configz responds.
+    - ``transient`` means that the problem may not last, for example because a server did not respond.
+      ``settings`` may be set in spite of such a problem. They then come from the configuration file, and are
+      used until the kubelet's ``/configz`` endpoint responds.
     - ``version`` is empty if no source reports it. If ``version_problem`` gives a reason, a later attempt may
       find the version.
     - ``version_is_outdated`` means that the version comes from an earlier kubelet, because the running one

@@ -17,8 +17,8 @@ LIMIT_SECONDS = 15.0
 """The timeout of ``kubelet --version``.
 
 A retry starts the program from the beginning, so one attempt must be long enough for a slow node. An emulated
-node needs more than 5 s. The daemon's whole lookup has 30 s, of which the API server can need 10 afterwards
-(``daemon.kubelet_probe``).
+node needs more than 5 s. The timeout cannot be much longer either: the daemon allows 30 s for the whole
+lookup, and the request to the API server that follows may take 10 s (``daemon.kubelet_probe``).
 """
 _ANSWER = re.compile(r"Kubernetes (v\d\S*)", re.ASCII)
 

@@ -84,7 +84,10 @@ def _if_valid(make: Callable[[], _T | None]) -> _T | None:
 
 
 class _StartingKubelet:
-    """Creates the managers of a starting kubelet. Each check raises ``InputError`` where it would exit."""
+    """Creates the resource managers as a starting kubelet does.
+
+    Each check raises ``InputError`` where the kubelet would exit.
+    """
 
     def __init__(self, document: Document, machine: HostMachine, *, memory_known: bool) -> None:
         self.settings = replace(settings_of(document), minor=machine.minor)

@@ -99,8 +99,9 @@ def read_state_files(directory: Path, *, host_root: Path) -> StateFiles:
             except OSError as error:
                 if base == directory:
                     return StateFiles(directory, {}, f"{base / name} cannot be read: {error.strerror}")
-        # Without state files, ``pods`` shows that this is the real root directory. A container sees only the
-        # subdirectories that are mounted into it, and ``pods`` is never among them.
+        # If there are no state files, the subdirectory ``pods`` shows whether this is the kubelet's real root
+        # directory. A container sees only the subdirectories that are mounted into it, and ``pods`` is never
+        # among them.
         if contents or exists(base / "pods"):
             return StateFiles(directory, contents)
     return StateFiles(directory, {}, hidden)

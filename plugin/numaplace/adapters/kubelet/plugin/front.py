@@ -4,8 +4,9 @@ Both register the same resource. The kubelet then calls numaplace, which forward
 takes the device list from the plugin's own stream. This is also called *attaching*. ``core.attaching``
 explains its phases and their order. This module has the steps that need numaplace's gRPC server.
 
-A kubelet before 1.37 does not return to the plugin by itself when numaplace exits. For it, numaplace
-registers a symbolic link, and points the link to the plugin as the *way back* (``attach.way_back``).
+A kubelet before 1.37 does not return to the plugin by itself when numaplace exits. With such a kubelet,
+numaplace registers a symbolic link instead of its socket, and then points the link at the plugin's socket.
+``adapters.kubelet.attach.way_back`` has the other steps that return the resource to the plugin.
 """
 
 from __future__ import annotations
@@ -30,9 +31,10 @@ from numaplace.util.errors import PeerError
 from numaplace.util.supervise import end_tasks
 
 MAX_DIVERSIONS = 4
-"""The attempts of ``_divert``.
+"""The number of times that ``_divert`` tries to make the kubelet call the plugin again.
 
-Each succeeds in about 7 of 8 cases, by Go's iteration order of a small map.
+Each attempt succeeds in about 7 of 8 cases. The kubelet's choice depends on the random order in which Go
+iterates over a small map.
 """
 
 _TIMES = RegistrationTimes()
@@ -41,9 +43,10 @@ _TIMES = RegistrationTimes()
 class Request(Protocol):
     """The daemon's request to attach, which ``daemon.resources.front.Front`` implements.
 
-    ``record`` is set if the kubelet needs the link. ``at_once`` means that numaplace must leave without
-    waiting for a pause between the kubelet's calls. ``next_cause`` waits for the next event that interrupts
-    the attached phase, and ``end`` creates such an event.
+    - ``record`` is set if the kubelet needs the symbolic link, as versions before 1.37 do.
+    - ``at_once`` means that numaplace must detach without waiting for a pause between the kubelet's calls.
+    - ``next_cause`` waits for the next event that interrupts the phase ATTACHED.
+    - ``end`` causes such an event, to make numaplace detach.
     """
 
     kubelet: SocketIdentity

@@ -13,8 +13,8 @@ def fallback(
 ) -> tuple[DeviceId, ...]:
     """Return at most ``size`` distinct ids: the must-include ids, then the available ids in natural order.
 
-    The result is valid whenever the request has a valid response. Otherwise it has fewer ids: all of them if
-    too few are available, and none for a size below 1.
+    If the request can be satisfied at all, the result is a valid response. If too few ids are available, the
+    result has all of them. If ``size`` is below 1, the result is empty.
     """
     ordered = dict.fromkeys((*must_include, *sorted(available, key=natural_key)))
     return tuple(ordered)[: max(size, 0)]
@@ -37,9 +37,10 @@ def response_problem(
     must_include: Sequence[DeviceId],
     size: int,
 ) -> str:
-    """Return why the response is invalid; empty if it has ``size`` distinct available or must-include ids.
+    """Return why the response is invalid, or an empty string if it is valid.
 
-    It must also have all of the must-include ids.
+    A valid response has exactly ``size`` distinct ids. It contains all must-include ids, and its other ids
+    are available ones.
     """
     chosen = set(response)
     if len(response) != size or len(chosen) != size:

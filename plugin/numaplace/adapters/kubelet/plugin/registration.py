@@ -13,10 +13,11 @@ The reasons for these steps:
   new socket name.
 - The kubelet never reopens a ListAndWatch stream, so the end of the stream also needs a new registration. The
   former server stops only after the new one is accepted, so that the resource is served without a gap.
-- A kubelet before 1.37 mistakes the end of a former server's stream, even another daemon's, for the end of
-  the new one. One more registration, without a pause, is the *repair* for that. If the repair comes before
-  the kubelet has finished its cleanup, the kubelet drops it too, and opens no stream. The server gets no
-  notice of that, so after a repair it waits only briefly for the stream.
+- When the stream of a former server ends, a kubelet before 1.37 disconnects the new server by mistake. This
+  also happens if the former server belonged to another daemon. numaplace then registers once more without a
+  pause, which is called a *repair*. If the repair arrives before the kubelet has finished its cleanup, the
+  kubelet drops that registration too, and opens no stream. The server is not told about this, so after a
+  repair it waits only briefly for the stream.
 - A starting kubelet deletes all sockets in the directory, including ours, and grpcio does not notice that.
 - The kubelet requests the options only once for each registration.
 - A file event for kubelet.sock can arrive after numaplace has already registered through that socket. So a
@@ -58,7 +59,7 @@ FIRST_PROBE_SECONDS = 0.002
 LONGEST_PROBE_SECONDS = 0.2
 STREAM_ENDED = "the kubelet's stream ended"
 SILENT_SECONDS = 5.0
-"""It is reported if the kubelet's socket has no listener for this long. A restart takes less time."""
+"""If the kubelet's socket has no listener for this long, a failure is reported. A restart is quicker."""
 
 _LOG = logging.getLogger(__name__)
 
@@ -69,15 +70,16 @@ class RegistrationTimes:
 
     register_timeout_seconds: float = 15.0
     first_retry_seconds: float = 0.02
-    """Short, because early failures are transient: a starting kubelet binds its socket before it listens.
+    """The first pause after a failed registration.
 
-    The previous kubelet's socket may also still exist.
+    It is short because early failures are transient. A starting kubelet binds its socket before it listens,
+    and the previous kubelet's socket may still exist.
     """
     longest_retry_seconds: float = 10.0
     stream_start_seconds: float = 10.0
     """How long the kubelet may take to open its stream before the registration counts as lost."""
     repair_stream_seconds: float = 0.5
-    """The same limit for a repair (see the module's docstring)."""
+    """How long the kubelet may take to open its stream after a repair (see the module's docstring)."""
     handover_seconds: float = 2.0
     """How long the former server waits for the kubelet's stream to the new one before it stops."""
     stable_seconds: float = 10.0
@@ -85,7 +87,10 @@ class RegistrationTimes:
     stop_grace_seconds: float = 3.0
     """How long a stopping server lets pending calls finish. Each cancelled call rejects a pod."""
     after_stream_seconds: float = 0.1
-    """The pause after a stream's end. An exiting kubelet closes its streams first, and then its socket."""
+    """The pause between the end of a stream and the next registration.
+
+    An exiting kubelet closes its streams before its socket, so it might still accept a registration.
+    """
 
 
 class Registrar:

@@ -124,8 +124,9 @@ class PluginServer:
     async def close_between_calls(self, timeout_seconds: float) -> None:
         """Close the connection, so that the kubelet dials again for its next call.
 
-        grpcio cancels a call that arrives just as the server stops. While pods arrive, the stop therefore
-        begins during an Allocate: the kubelet makes no other call then, and still gets the response.
+        grpcio cancels a call that arrives just as the server stops. So while the kubelet is admitting pods,
+        the server begins to stop during an Allocate call. The kubelet makes no other call at that time, and
+        it still gets the response to that Allocate.
         """
         stopping: list[asyncio.Task[None]] = []
 

@@ -54,10 +54,17 @@ ErrorCallback = Callable[[str, Exception], None]
 """Is called with the RPC's name and the exception, for each error that the service catches."""
 
 Prefer = Callable[[Ids, Sequence[DeviceId], int], Awaitable[Sequence[DeviceId]]]
-"""Takes the available ids, the must-include ids and a size; returns that many ids, including must-include."""
+"""Chooses devices. Its arguments are the available ids, the must-include ids and the number to choose.
+
+It returns that many ids, among them all must-include ids.
+"""
 
 PREFERRED_LIMIT_SECONDS = 60.0
-"""A safety limit above the handler's own: at most 10 s for its deadline, and 45 s for vendor plugins."""
+"""The time limit for the handler's response to GetPreferredAllocation.
+
+It is only a safety net above the handler's own limits. The handler may need up to 10 s for its decision, and
+45 s for calls to vendor plugins.
+"""
 
 QUIET_SECONDS = 0.1
 """A server is idle this long after its last call, because further calls may already be on their way."""
@@ -160,15 +167,16 @@ class DevicePluginService:
     ) -> None:
         """End the streams when a call is least likely, because the kubelet then cancels its pending calls.
 
-        While pods arrive, the best moment is right after an Allocate response, when the kubelet writes its
-        checkpoint. ``divert`` is awaited before each such response. If it returns false, the streams end with
-        that response. If it returns true, the next pods may go to another endpoint, and the streams stay
-        open.
+        While the kubelet is admitting pods, the best moment is right after an Allocate response, because the
+        kubelet is then busy writing its checkpoint. ``divert`` is awaited before each such response, and may
+        try to direct the kubelet to another endpoint. If it returns true, the next pods may go to that
+        endpoint, and the streams stay open. If it returns false, the streams end with this response.
 
-        The streams also end after a pause without calls. That pause must be twice as long as the recent
-        pauses, because a shorter one may be only the gap before the next pod. After ``timeout_seconds``, a
-        pause of ``NO_PODS_SECONDS`` is enough. So a pending call, and the Allocate that follows a
-        GetPreferredAllocation, can still finish. After ``LAST_CALL_SECONDS``, the streams end in any case.
+        The streams also end after a pause without calls. That pause must be twice as long as the longest
+        recent pause, because a shorter one may be only the gap before the next pod. Once ``timeout_seconds``
+        have passed, a pause of ``NO_PODS_SECONDS`` is enough. Waiting for a pause lets a pending call finish,
+        and also the Allocate that follows a GetPreferredAllocation. After ``LAST_CALL_SECONDS``, the streams
+        end in any case.
         """
         clock, calls = asyncio.get_running_loop().time, self._calls
         self._divert, began = divert, clock()
@@ -313,9 +321,10 @@ class DevicePluginService:
         return response
 
     async def _next_list(self, current: DeviceList | None) -> DeviceList:
-        """Return the current list for a new stream.
+        """Return the next device list that a stream should send.
 
-        Otherwise wait until the list changes, or ``drain`` is called.
+        For a new stream, ``current`` is ``None``, and the latest list is returned at once. Otherwise this
+        waits until the list differs from ``current``, or until ``drain`` is called.
         """
         board = self._handler.board
         if current is None:

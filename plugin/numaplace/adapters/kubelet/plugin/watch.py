@@ -121,15 +121,19 @@ class SocketWatch:
         while True:
             self._directories.follow(self.directory, self._file_changed)
             stamp = (_directory_stamp(self.directory), self.kubelet())
-            # Notify in two polls after a change. A second change within the same tick of the file system's
-            # clock leaves the timestamp as it is.
+            # After a change, notify in this poll and again in the next one. A second change within the same
+            # tick of the file system's clock would not alter the timestamp, and could otherwise be missed.
             if not stamp == last == before_last or any(due() for due in self._due):
                 self.notify()
             last, before_last = stamp, last
             await asyncio.sleep(self._poll_seconds)
 
     def _file_changed(self, name: str) -> None:
-        """Wake ``until`` only for sockets, because the checkpoint changes here with every allocation."""
+        """Wake the tasks that wait for this kind of file.
+
+        The tasks in ``until`` are woken only for sockets. The checkpoint is in the same directory, and would
+        otherwise wake them at every allocation.
+        """
         if name.startswith(_TEMPORARY_PREFIX):
             self._checkpoint_begun.notify()
         if not name or name.endswith(".sock") or name == self.kubelet_path.name:
@@ -137,7 +141,10 @@ class SocketWatch:
 
 
 def _checkpoint_inodes(directory: Path) -> frozenset[int]:
-    """Return the inodes of the checkpoint and its temporary files. A write adds one before its slow fsync."""
+    """Return the inodes of the checkpoint and of its temporary files.
+
+    A new inode appears as soon as the kubelet begins to write a checkpoint, before the slow fsync.
+    """
     try:
         with os.scandir(directory) as entries:
             return frozenset(

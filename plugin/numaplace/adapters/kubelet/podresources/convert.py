@@ -5,11 +5,13 @@ compares bytes, and parses only the pods that have changed. An identical respons
 before, and an unchanged pod in a different response gives the same ``PodUse``.
 
 The bytes of an unchanged pod can differ, however. The kubelet iterates over Go maps, whose order varies, to
-list the pods, a container's devices (one block each) and its CPUs
-(``containerDevicesFromResourceDeviceInstances`` and ``GetCPUs`` in ``cm/container_manager.go``). Each such
-serialization of a pod is called a *form*. A small map has at most eight orders, so the decoder remembers
-several forms of each pod. It sorts the entries of an unknown form before converting it, because most unknown
-forms turn out to be a known pod.
+list the pods, a container's devices and its CPUs (``containerDevicesFromResourceDeviceInstances`` and
+``GetCPUs`` in ``cm/container_manager.go``). Each device gets its own ``ContainerDevices`` message, which is
+called a *block* here.
+
+Each serialization of a pod is called a *form*. Go iterates over a small map in one of at most eight orders,
+so a pod has few forms, and the decoder remembers several of them. When a form is unknown, the decoder first
+sorts its entries, because most unknown forms then turn out to be a known pod.
 """
 
 from __future__ import annotations
@@ -27,14 +29,25 @@ from numaplace.util.errors import PeerError
 from numaplace.util.slices import at_once
 
 MAX_FORMS = 32
-"""The forms remembered for each pod: twice the product of eight orders of CPUs and two orders of devices."""
+"""The number of forms that are remembered for each pod.
+
+A typical pod has 16 forms, from eight orders of its CPUs and two orders of its devices. The limit is twice
+that.
+"""
 
 MAX_POD_BYTES = 1 << 20
 MAX_CONTAINERS = 20_000
-"""The limit for one pod. Any user can create a pod with thousands, since the API server accepts 1.5 MiB."""
+"""The limit on the containers of one pod.
+
+It is high because any user can create a pod with thousands of containers: the API server accepts objects of
+1.5 MiB.
+"""
 
 MAX_DEVICES = 16_384
-"""The limit for all resources of a node. Some plugins offer thousands, one for each user of a device file."""
+"""The limit on the devices of all resources of a node.
+
+Some plugins offer thousands of devices, so that many containers can share one device file.
+"""
 
 MAX_PARTS = 3 * MAX_DEVICES
 """The limit on *parts*: the containers, blocks and devices of all pods together.

@@ -6,8 +6,8 @@ response of GetAllocatableResources.
 - ``run`` calls List periodically, so that there is always a recent observation, and keeps the capacity up to
   date.
 - ``live`` calls List for one placement decision. A List shows the pod under admission only if it was sent
-  after the kubelet's call to numaplace began. So a caller never shares a List that has already been sent. It
-  can share a List that is still queued, because of the rate limit or the limit on calls in flight.
+  after the kubelet's call to numaplace began. So a caller never shares a List that has already been sent.
+  Callers do share a List that is still queued, waiting for the rate limit or for other calls to finish.
 - The kubelet allows all clients of the node together 100 calls per second, in bursts of 10, and responds with
   ``RESOURCE_EXHAUSTED`` above that. All calls here share one token bucket with a much lower rate.
 - A caller's ``timeout_seconds`` does not count the time in which the daemon waits for a CPU
@@ -175,7 +175,8 @@ class Poller:
     def _request(self) -> asyncio.Task[Observation | PeerError]:
         """Return the List that is still queued, or queue a new one."""
         if self._unsent is None or self._unsent.done():
-            # A task that is done but still unsent was cancelled, perhaps before it began to run.
+            # If the task is done although it never sent its List, it was cancelled, perhaps before it began
+            # to run.
             self._unsent = task = asyncio.create_task(self._list_when_allowed())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)

@@ -110,7 +110,8 @@ def _pod_of(raw: bytes) -> Pod | None:
             overhead=parse_amounts(_texts(spec.overhead)),
             annotations=our_annotations(meta.annotations),
             created_seconds=meta.creation_timestamp.seconds,
-            # The kubelet's own status drops the claims' names, and only the API server has their devices.
+            # Record only that the pod has claims. The status that the kubelet serves lacks the claims' names,
+            # and only the API server knows their devices.
             claims=(ClaimRef(),) if spec.resource_claims else (),
             host_network=spec.host_network,
             privileged=tuple(
