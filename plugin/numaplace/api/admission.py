@@ -12,12 +12,16 @@ from numaplace.core.state.view import NodeView
 
 
 class Admission(Record, frozen=True):
-    """A ``KnownNode`` without its view of the allocations, which ``/state`` has already.
+    """The facts about a node that are needed to predict whether its kubelet admits a pod.
+
+    Together with the allocations, which ``/state`` has already, they make up a
+    ``core.explain.cause.KnownNode``.
 
     - ``problem`` says why admissions cannot be predicted, and is empty if they can.
     - ``distances`` are the NUMA distances. They are present only under ``prefer-closest-numa-nodes``.
-    - ``hidden`` is true if init containers keep CPUs or devices that the view does not show.
-    - ``requests`` has each pod's namespace, name and requested amounts. Their sum must fit ``allocatable``.
+    - ``hidden`` is true if init containers keep CPUs or devices that the allocations do not show.
+    - ``requests`` has each pod's namespace, name and requested amounts. The requests of all pods together
+      must fit into ``allocatable``.
     """
 
     problem: str = ""
@@ -39,7 +43,7 @@ class Admission(Record, frozen=True):
         )
 
     def known_node(self, view: NodeView) -> KnownNode:
-        """Join this record with the view of the same response."""
+        """Combine this record with ``view``, which has the allocations of the same ``/state`` response."""
         if self.problem:
             return KnownNode(KubeletModel(view.topology, None, problem=self.problem), view)
         model = model_of(view)

@@ -13,7 +13,10 @@ from numaplace.core.state.claims import Claims, PodClaims
 
 
 class DraDevice(Record, frozen=True):
-    """A card. ``resource`` is its extended resource, or else its driver."""
+    """A device of a DRA driver.
+
+    ``resource`` is the device's extended resource if it has one, and otherwise the name of its driver.
+    """
 
     resource: ResourceName
     id: DeviceId
@@ -31,7 +34,7 @@ class ClaimedDevices(Record, frozen=True):
 
 
 class ClaimingPod(Record, frozen=True):
-    """``problem`` says why some of its devices cannot be located."""
+    """A pod with DRA claims. If some of its devices cannot be located, ``problem`` says why."""
 
     namespace: str
     name: str
@@ -40,7 +43,11 @@ class ClaimingPod(Record, frozen=True):
 
 
 class ClaimsStatus(Endpoint, frozen=True):
-    """The response. ``codes`` has the API server's last response by API resource: ``OK``, ``403``, ..."""
+    """The response of ``/claims``.
+
+    ``codes`` has the result of the daemon's last request to the API server for each API resource, such as
+    ``OK`` or ``403``.
+    """
 
     PATH: ClassVar[str] = "/claims"
 

@@ -17,7 +17,11 @@ _E = TypeVar("_E", bound=Endpoint)
 
 
 class DaemonClient:
-    """``timeout_seconds`` limits each request as a whole. Raises ``InputError`` for an invalid URL."""
+    """Reads the endpoints of one daemon.
+
+    ``timeout_seconds`` limits each request as a whole. The constructor raises ``InputError`` for an invalid
+    URL.
+    """
 
     def __init__(self, url: str, *, timeout_seconds: float = TIMEOUT_SECONDS) -> None:
         self.url = url.rstrip("/")

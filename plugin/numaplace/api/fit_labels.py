@@ -1,4 +1,7 @@
-"""``/fit-labels``: the labels that the daemon has put on its Node."""
+"""``/fit-labels``: the labels that the daemon has put on its Node.
+
+These *fit labels* tell the scheduler which requests the node can still align (``core.scheduling.labels``).
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,11 @@ from numaplace.api.codec import Endpoint
 
 
 class FitLabelsStatus(Endpoint, frozen=True):
-    """``problem`` is empty while ``labels`` are up to date. ``unlabelled`` resources exceed a limit."""
+    """The response of ``/fit-labels``.
+
+    If ``labels`` are not up to date, ``problem`` says why, and ``advice`` says what to do. ``unlabelled`` are
+    the resources that get no labels, because the node has too many resources or their names are too long.
+    """
 
     PATH: ClassVar[str] = "/fit-labels"
 

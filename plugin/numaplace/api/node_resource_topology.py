@@ -8,7 +8,11 @@ from numaplace.api.codec import Endpoint
 
 
 class PublisherStatus(Endpoint, frozen=True):
-    """``problem`` is empty while the object is up to date. ``other_producer`` names a competing writer."""
+    """The response of ``/node-resource-topology``.
+
+    If the object is not up to date, ``problem`` says why, and ``advice`` says what to do. If another program
+    also writes the object, ``other_producer`` names that program.
+    """
 
     PATH: ClassVar[str] = "/node-resource-topology"
 

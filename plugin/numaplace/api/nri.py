@@ -20,7 +20,10 @@ class NriContainer(Record, frozen=True):
 
 
 class DegradedContainer(Record, frozen=True):
-    """A container that lacks what its spec entitles it to; ``reason`` as in ``core.pinning.degraded``."""
+    """A container that did not get the CPUs or memory to which its spec entitles it.
+
+    ``reason`` is a value of ``core.pinning.degraded.Degraded``.
+    """
 
     namespace: str
     pod: str
@@ -38,7 +41,11 @@ class CpuPool(Record, frozen=True):
 
 
 class NriStatus(Endpoint, frozen=True):
-    """``reason`` says why nothing is pinned. ``numa_nodes`` is empty unless the mode is ``exclusive``."""
+    """The response of ``/nri``.
+
+    If the daemon cannot pin containers, ``reason`` says why. ``numa_nodes`` is empty unless ``mode`` is
+    ``exclusive``.
+    """
 
     PATH: ClassVar[str] = "/nri"
 

@@ -8,9 +8,11 @@ from numaplace.api.codec import Endpoint, Record
 
 
 class RejectedPod(Record, frozen=True):
-    """``changed``: the node's allocations differ from those at the rejection; ``None`` if unknown.
+    """A pod that the kubelet has rejected.
 
-    ``cause`` is the text of the pod's Event, empty if it got none.
+    ``changed`` is true if the node's allocations have changed since the rejection, and ``None`` if that is
+    unknown. ``cause`` is the text of the Event in which numaplace explained the rejection. It is empty if the
+    pod got no such Event.
     """
 
     uid: str
@@ -19,7 +21,7 @@ class RejectedPod(Record, frozen=True):
 
 
 class Rejections(Endpoint, frozen=True):
-    """The response, oldest first."""
+    """The response of ``/rejections``. The oldest rejection comes first."""
 
     PATH: ClassVar[str] = "/rejections"
 

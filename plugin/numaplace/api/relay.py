@@ -1,4 +1,9 @@
-"""``/relay``: the vendor plugin of each relayed resource, and the registrations that are ignored."""
+"""``/relay``: the vendor plugin of each relayed resource, and the registrations that are ignored.
+
+A resource is *relayed* if the kubelet calls numaplace for it, and numaplace forwards the calls to a vendor's
+device plugin. Either the plugin registers with numaplace, or numaplace *attaches* to a plugin that has
+registered with the kubelet (``core.attaching``).
+"""
 
 from __future__ import annotations
 
@@ -10,10 +15,15 @@ from numaplace.core.model.names import ResourceName
 
 
 class VendorPlugin(Record, frozen=True):
-    """``state`` is ``waiting``, ``serving``, ``away`` or ``hanging``, and has lasted ``for_seconds``.
+    """The vendor's device plugin behind one relayed resource.
 
-    ``attached``: the plugin has registered with the kubelet, not with numaplace. ``bypasses`` counts how
-    often in the last hour the kubelet was found to allocate devices without calling the attached daemon.
+    - ``state`` is ``waiting``, ``serving``, ``away`` or ``hanging``. The plugin has been in that state for
+      ``for_seconds``.
+    - ``pre_start`` and ``preferred`` are the plugin's options for PreStartContainer and
+      GetPreferredAllocation.
+    - ``attached`` is true if the plugin has registered with the kubelet, and not with numaplace.
+    - ``bypasses`` counts how often in the last hour the kubelet was found to have allocated devices without
+      calling the attached daemon.
     """
 
     resource: ResourceName
@@ -44,7 +54,7 @@ class NotAttached(StrEnum):
 
 
 class UnattachedResource(Record, frozen=True):
-    """A resource that its plugin serves alone, in spite of ``relay.attach``."""
+    """A resource to whose plugin numaplace has not attached, although ``relay.attach`` is on."""
 
     resource: ResourceName
     code: str = ""
@@ -62,7 +72,11 @@ class IgnoredRegistration(Record, frozen=True):
 
 
 class VendorWarning(Record, frozen=True):
-    """A plugin's misbehaviour. ``trouble`` is a clause that follows "a vendor's device plugin"."""
+    """A fault of a vendor's plugin.
+
+    ``trouble`` describes the fault. It is worded to complete a sentence that begins "a vendor's device
+    plugin".
+    """
 
     resource: str
     trouble: str = ""
@@ -70,7 +84,11 @@ class VendorWarning(Record, frozen=True):
 
 
 class RelayStatus(Endpoint, frozen=True):
-    """``listening`` is whether plugins can register in ``directory``."""
+    """The response of ``/relay``.
+
+    ``listening`` is true if plugins can register with numaplace in ``directory``. ``parked`` are the
+    registrations that the relay does not use, and ``troubles`` are the faults of plugins.
+    """
 
     PATH: ClassVar[str] = "/relay"
 

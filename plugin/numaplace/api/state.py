@@ -1,6 +1,8 @@
-"""``/state``: a ``NodeView`` as JSON, for ``nodes``, ``fit``, ``report`` and ``inspect``.
+"""``/state``: a node's allocations as JSON, for the commands ``nodes``, ``fit``, ``report`` and ``inspect``.
 
-Other daemons may read this endpoint, so it counts devices and never names them. The reader numbers them.
+The daemon writes the response from a ``NodeView``, and the commands rebuild a ``NodeView`` from it. Other
+daemons may read this endpoint, so the response counts devices, and never contains their ids. The reader
+invents numbers as ids.
 """
 
 from __future__ import annotations
@@ -43,13 +45,16 @@ from numaplace.core.topology_manager.options import V1_38, PolicyName, PolicyOpt
 from numaplace.core.topology_manager.weights import parse_kubelet_weights
 
 MAX_DEVICES = 1 << 16
-"""Bounds the reader's memory; no node has more devices."""
+"""The most devices that a response may describe. This limits the reader's memory; no node has more."""
 
 DRA = "dra"
-"""The ``InactiveFeature.part`` of claimed devices that are missing from the response."""
+"""The value of ``InactiveFeature.part`` if the response lacks devices that pods have through DRA claims."""
 
 STEERING = "steering"
-"""The ``InactiveFeature.part`` of a reason for not steering that an operator has to remove."""
+"""The value of ``InactiveFeature.part`` if steering is off for a reason that an operator has to remove.
+
+``core.steering`` explains steering.
+"""
 
 _NodeId = Annotated[int, msgspec.Meta(ge=0, le=MAX_NODE)]
 _Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_DEVICES)]
@@ -60,7 +65,11 @@ _read_cpus = lru_cache(maxsize=1024)(parse_cpulist)
 
 
 class NumaNode(Record, frozen=True):
-    """``cpus`` is a kernel list, as everywhere in this module. ``distances`` are in id order."""
+    """One NUMA node.
+
+    ``cpus`` is in the kernel's list format, such as ``0-3,8``, like all sets of CPUs in this module.
+    ``distances`` has the distance to each NUMA node, in the order of their ids.
+    """
 
     id: _NodeId
     cpus: str = ""
@@ -68,7 +77,10 @@ class NumaNode(Record, frozen=True):
 
 
 class InactiveFeature(Record, frozen=True):
-    """A feature that is enabled but not working. ``why`` is a clause."""
+    """A feature that is enabled but not working.
+
+    ``part`` names the feature. ``why`` gives the reason, as a phrase for a message.
+    """
 
     part: str
     why: str = ""
@@ -77,7 +89,8 @@ class InactiveFeature(Record, frozen=True):
 class Cpus(Record, frozen=True):
     """The CPUs for exclusive use.
 
-    Each entry of ``cores`` is (CPUs, NUMA node, socket, uncore cache). It is empty if the cores are unknown.
+    Each entry of ``cores`` has a core's CPUs, NUMA node, socket and uncore cache. ``cores`` is empty if the
+    cores are unknown. ``options`` are the CPU manager's policy options.
     """
 
     allocatable: str = ""
@@ -96,11 +109,16 @@ class Memory(Record, frozen=True):
 class DeviceGroup(Record, frozen=True):
     """The devices of one resource on the same NUMA nodes.
 
-    ``unlisted`` devices are in use but not in the kubelet's List. ``allocated`` counts the healthy devices in
-    use. ``positions`` counts the devices by their *position*, a PCI path in which numbers replace the
-    addresses (``_positions_of``). Older daemons omit ``allocated``, ``positions`` and ``unit``. ``kind`` is
-    ``other`` if only the resource's name suggests a kind. ``hives`` has the number of each position's XGMI
-    hive.
+    - ``unlisted`` counts the devices that are in use, although PodResources does not list them for any
+      container.
+    - ``allocated`` counts the healthy devices that are in use.
+    - ``kind`` is ``other`` unless the kind is certain. A guess from the resource's name is not published.
+    - ``positions`` counts the devices at each *position*. A position is a PCI path in which numbers replace
+      the addresses (see ``_positions_of``).
+    - ``unit`` says which hardware one device stands for, such as a whole card or a share of one.
+    - ``hives`` has, for each position of an AMD GPU, a number that identifies its XGMI hive.
+
+    Older daemons omit ``allocated``, ``positions`` and ``unit``.
     """
 
     resource: ResourceName
@@ -116,10 +134,13 @@ class DeviceGroup(Record, frozen=True):
 
 
 class HeldDevices(Record, frozen=True):
-    """A container's devices of one group; ``unhealthy`` is a part of ``count``.
+    """The devices that a container holds from one ``DeviceGroup``.
 
-    If containers share devices of the resource, ``numbers`` tell the healthy ones apart within the group.
-    ``positions`` has one entry for each device, in the same order, if any is known.
+    - ``count`` is the number of these devices, and ``unhealthy`` says how many of them are unhealthy.
+    - ``numbers`` is set only if some device of the resource is held by several containers. It has a number
+      for each healthy device, which identifies the device within the group.
+    - ``positions`` has each device's position, beginning with the healthy devices. It is empty if no position
+      is known.
     """
 
     resource: ResourceName
@@ -140,7 +161,11 @@ class Container(Record, frozen=True):
 
 
 class Pod(Record, frozen=True):
-    """``created_seconds`` is Unix time, 0 if unknown. ``cpus`` and ``memory`` are pod-level resources."""
+    """A pod that holds devices, exclusive CPUs or NUMA memory.
+
+    ``created_seconds`` is the Unix time of its creation, or 0 if that is unknown. ``cpus`` and ``memory`` are
+    its pod-level resources.
+    """
 
     namespace: str
     name: str
@@ -151,7 +176,10 @@ class Pod(Record, frozen=True):
 
 
 class UnpinnedPod(Record, frozen=True):
-    """A Guaranteed pod; ``cpus`` are the whole CPUs of its containers that have no exclusive CPUs."""
+    """A Guaranteed pod with containers that request whole CPUs, but have no exclusive CPUs.
+
+    ``cpus`` has the number of CPUs that each of these containers requests.
+    """
 
     namespace: str
     name: str
@@ -160,13 +188,15 @@ class UnpinnedPod(Record, frozen=True):
 
 
 class Plugins(Record, frozen=True):
-    """The vendors' plugins that numaplace could relay.
+    """The vendors' device plugins to which numaplace could forward the kubelet's calls.
 
-    ``attachable`` is true if the kubelet allows attaching to any plugin. An older kubelet allows it only for
-    the plugins of ``attachable_resources``.
+    ``attachable`` is true if the kubelet is new enough for numaplace to attach to any plugin
+    (``core.attaching``). With an older kubelet, numaplace can attach only to the plugins of
+    ``attachable_resources``.
 
-    ``vendors`` has the resources whose socket is known, without those of ``relay.exclude``. A value is the
-    plugin's name in the chart's ``relay.vendors``; it is empty if the chart cannot redirect the plugin.
+    ``vendors`` has an entry for each resource whose plugin's socket is known, unless the resource is in
+    ``relay.exclude``. The value is the plugin's name in the chart's ``relay.vendors``. It is empty if the
+    chart cannot make that plugin register with numaplace.
     """
 
     attachable: bool = False
@@ -175,22 +205,25 @@ class Plugins(Record, frozen=True):
 
 
 class State(Endpoint, frozen=True):
-    """The response. ``cpus`` is ``None`` before the kubelet's first PodResources List.
+    """The response of ``/state``. ``cpus`` is ``None`` until the daemon has its first PodResources List.
 
     - ``policy`` is the effective Topology Manager policy. ``kubelet_strategy`` and ``kubelet_weights`` are
       the Topology Manager's own options.
     - ``memory`` is the allocatable NUMA memory, and ``machine_memory`` is the physical memory.
-    - ``spread_replicas`` are the ``pods`` that the API server shows as replicas, and as not packed.
-      ``packed_replicas`` are the other replicas.
-    - ``batch_schedulers`` have placed or admitted some of the ``pods``: ``KAI``, ``Kueue`` or ``Volcano``.
-    - ``claimed`` are the resources of DRA drivers, and ``served`` those that the kubelet gets from numaplace.
-      A vendor's plugin makes the final choice of devices for the resources in ``vendor_chooses``.
-      ``without_plugin`` has the Node's extended resources that have no devices.
+    - ``packed_replicas`` and ``spread_replicas`` are those ``pods`` that are replicas of a service
+      (``core.scheduling.choice``). A replica is in ``packed_replicas`` if its labels select or record the
+      node affinity ``pack``, and otherwise in ``spread_replicas``.
+    - ``batch_schedulers`` names the schedulers that have placed or admitted some of the ``pods``: ``KAI``,
+      ``Kueue`` or ``Volcano``.
+    - ``claimed`` are the resources of DRA drivers.
+    - ``served`` are the resources that the kubelet gets from numaplace.
+    - ``vendor_chooses`` are the resources for which a vendor's plugin makes the final choice of devices.
+    - ``without_plugin`` has the Node's extended resources that have no devices.
     - ``strategy`` is for resources without an entry in ``strategies``.
     - ``nri`` is true if numaplace manages the CPUs. ``follows_cpus`` is true if the daemon can put devices
       beside the CPUs that it predicts.
-    - ``gated`` is true if a binding gate announces pods to the daemon. ``pods_wait`` is true if the gate has
-      seen a pod or namespace with the label to wait for alignment.
+    - ``gated`` is true if a binding gate announces pods to the daemon (``api.turn``). ``pods_wait`` is true
+      if the gate has seen a pod or namespace with the label ``numaplace.io/wait-for-alignment``.
     - ``flat_bus`` is true if a virtual machine hides which GPUs and NICs share a switch.
     - ``strict`` is true if ``placement.policy`` rejects pods.
     - ``age_seconds`` is the time since the kubelet's List.
@@ -367,7 +400,10 @@ def _write_groups(view: NodeView, positions: _Positions) -> Iterator[DeviceGroup
 
 
 def _shared_numbers(snapshot: Snapshot) -> _Numbers:
-    """Return each healthy held device's number in its group, for resources with a shared device."""
+    """Return a number for each healthy device that a container holds, unique within its ``DeviceGroup``.
+
+    This is done only for resources in which some device is held by several containers.
+    """
     holders = Counter(
         (resource, id_)
         for pod in snapshot.pods
@@ -426,7 +462,10 @@ def _read_topology(nodes: tuple[NumaNode, ...]) -> NumaTopology:
 
 @lru_cache(maxsize=1024)
 def _read_cpu_policy(nodes: tuple[NumaNode, ...], cpus: Cpus, minor: int) -> StaticCpuPolicy | None:
-    """Return the policy, cached because most nodes are alike. Without ``cores``, each CPU is a core."""
+    """Return the CPU manager's policy. The result is cached, because most nodes are alike.
+
+    If the response has no ``cores``, each CPU counts as a core.
+    """
     allocatable = _read_cpus(cpus.allocatable)
     if not allocatable:
         return None
@@ -464,10 +503,11 @@ def _read_pod(pod: Pod, numbered: _NumberedDevices) -> PodUse:
 
 
 class _NumberedDevices:
-    """Gives the counted devices numbers as ids, and assigns them to containers.
+    """Invents ids for the devices that a response only counts, and assigns these ids to the containers.
 
-    Two containers may have one device. Without ``numbers``, assignment wraps around within those in use.
-    ``unlisted`` keeps the devices in use that no container has taken.
+    Two containers may hold the same device. ``HeldDevices.numbers`` then shows which device each container
+    has. If the response lacks these numbers, the devices in use are assigned in order, starting again with
+    the first when all are assigned. ``unlisted`` has the devices in use that were assigned to no container.
     """
 
     def __init__(self, state: State) -> None:
@@ -506,7 +546,10 @@ class _NumberedDevices:
         return DeviceBlock(held.resource, ids, held.numa_nodes)
 
     def placed(self, groups: Iterable[DeviceGroup]) -> dict[ResourceName, dict[DeviceId, Device]]:
-        """Return all devices, after the last ``take``. Unassigned ones get the remaining positions."""
+        """Return all devices. Call this after the last ``take``.
+
+        The devices that no container holds get the positions that are left over in their group.
+        """
         found: dict[ResourceName, dict[DeviceId, Device]] = {}
         for group, ids in zip(groups, self._ids, strict=True):
             taken = Counter(self._positions.get(id_, "") for id_ in ids)

@@ -17,7 +17,7 @@ from numaplace.core.model.names import DeviceId, ResourceName
 
 
 class Kubelet(Record, frozen=True):
-    """The kubelet's configuration. If it is not ``known``, the clause ``problem`` says why."""
+    """The kubelet's configuration. If ``known`` is false, ``problem`` says why."""
 
     known: bool = False
     version: str | None = None
@@ -45,7 +45,11 @@ class Withheld(Record, frozen=True):
 
 
 class NotWithheld(Record, frozen=True):
-    """Why nothing more is withheld. ``reason`` is a stable code. Empty ``resources`` mean all resources."""
+    """A reason why steering does not withhold the topology of further devices.
+
+    ``reason`` is a stable code, and ``text`` explains it. ``resources`` are the affected resources. If it is
+    empty, the reason applies to all resources.
+    """
 
     reason: str = ""
     resources: tuple[str, ...] = ()
@@ -62,7 +66,11 @@ class PredictedAdmission(Record, frozen=True):
 
 
 class RequestOutcomes(Record, frozen=True):
-    """A request's outcome with the kubelet alone, under the strategy, and with the withheld topology."""
+    """The predicted admissions of one request, in three situations.
+
+    ``stock`` is the result with the kubelet alone. ``wanted`` is the result that the strategy calls for.
+    ``steered`` is the result while steering withholds topology.
+    """
 
     containers: tuple[dict[ResourceName, int], ...] = ()
     stock: PredictedAdmission = PredictedAdmission()
@@ -72,7 +80,7 @@ class RequestOutcomes(Record, frozen=True):
 
 
 class Breaker(Record, frozen=True):
-    """The circuit breaker. While it is open, nothing is withheld."""
+    """The circuit breaker of steering. While it is open, no topology is withheld."""
 
     open: bool = False
     seconds_left: float | None = None
@@ -91,18 +99,20 @@ class UnsteeredPods(Record, frozen=True):
 
 
 class GateUse(Record, frozen=True):
-    """The daemon's use of the binding gate.
+    """Counts and warnings about the binding gate, which announces each pod to the daemon (``api.turn``).
 
-    ``requests`` counts the gate's ``POST /turn`` requests since the daemon's start, and ``forbidden`` those
-    of other clients.
-
-    ``unannounced`` counts consecutive Allocate calls for pods that the gate did not announce, and ``overdue``
-    counts consecutive announced pods that were not admitted in time. ``marked_init_containers`` names the
-    pods that request the marker in an ordinary init container. ``denied_pods`` names the pods that the
-    scheduler keeps sending although they do not fit. ``unmarked`` repeats those of the ``unsteered`` pods
-    that lack the marker. ``contradiction`` is the evidence that the model is wrong about the kubelet; no pod
-    is denied meanwhile. ``ignored_waits`` names the node's pods that could not wait for alignment, each with
-    the cause.
+    - ``requests`` counts the gate's ``POST /turn`` requests since the daemon started.
+    - ``forbidden`` counts such requests from clients other than the gate.
+    - ``unannounced`` counts consecutive Allocate calls for pods that the gate did not announce.
+    - ``overdue`` counts consecutive announced pods that were not admitted in time.
+    - ``marked_init_containers`` names the pods that request the marker in an ordinary init container.
+    - ``denied_pods`` names the pods for which the scheduler keeps choosing this node, although they do not
+      fit.
+    - ``unsteered`` has the running pods that were not steered, grouped by cause. Those that lack the marker
+      are also named in ``unmarked``.
+    - ``contradiction`` describes any evidence that numaplace's model of the kubelet is wrong. While there is
+      such evidence, no pod's binding is denied.
+    - ``ignored_waits`` names the node's pods that could not wait for alignment, each with the cause.
     """
 
     requests: int = 0
@@ -118,10 +128,14 @@ class GateUse(Record, frozen=True):
 
 
 class Steering(Endpoint, frozen=True, omit_defaults=True):
-    """Mode ``off`` omits ``kubelet`` and ``breaker``. Fields with a default factory are never omitted.
+    """The response of ``/steering``.
 
-    ``shapes`` and ``shapes_source`` are the first release's names of ``requests`` and ``requests_source``.
-    ``separated_pods`` are on several NUMA nodes only because each container was placed by itself.
+    A field that has its default value is omitted from the JSON, as ``kubelet`` and ``breaker`` are in mode
+    ``off``. Fields that must always be present have a default factory, because msgspec never omits those.
+
+    ``shapes`` and ``shapes_source`` repeat ``requests`` and ``requests_source`` under the names that they had
+    in the first release. ``separated_pods`` are the pods that span several NUMA nodes only because each of
+    their containers was placed separately.
     """
 
     PATH: ClassVar[str] = "/steering"
@@ -146,7 +160,10 @@ class Steering(Endpoint, frozen=True, omit_defaults=True):
             force_setattr(self, f"{name}_source", source)
 
     def reasons(self) -> list[tuple[str, str]]:
-        """Return (code, sentence) for ``refusals``, merging resources that have the same reason."""
+        """Return a code and a sentence for each reason in ``refusals``.
+
+        Resources that have the same reason are named in one sentence.
+        """
         merged: dict[tuple[str, str], list[str]] = {}
         for refusal in self.refusals:
             merged.setdefault((refusal.reason, refusal.text), []).extend(refusal.resources)

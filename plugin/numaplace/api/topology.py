@@ -9,7 +9,10 @@ from numaplace.core.model.pci import DeviceKind, Site
 
 
 class PciDevices(Record, frozen=True):
-    """Devices of one resource with the same PCI path, such as the VFs of a PF."""
+    """Devices of one resource with the same PCI path, such as the VFs of a PF.
+
+    ``place`` is their position in the PCI tree (``core.model.pci.Site``).
+    """
 
     resource: str
     kind: DeviceKind

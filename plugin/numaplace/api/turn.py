@@ -1,7 +1,10 @@
 """``POST /turn``: the binding gate announces a pod before the pod is bound to the daemon's node.
 
-If the daemon allows the pod, the pod's *turn* begins: until the kubelet has admitted it, the daemon publishes
-the device topology that steers it.
+The *binding gate* is numaplace's admission webhook for pod bindings. If the daemon allows the pod, the pod's
+*turn* begins, and lasts until the kubelet has admitted the pod. During the turn, the daemon publishes the
+devices' topology in such a way that the kubelet aligns this pod on the chosen NUMA nodes (``core.steering``).
+
+A pod is *split* if its resources come from more NUMA nodes than necessary.
 
 The response has status 200 for every verdict. Other statuses: 400 for a malformed request, 403 for a client
 that is not the gate, 404 if the endpoint is off, 413 above ``MAX_REQUEST_BYTES``. The gate allows the binding
@@ -19,13 +22,13 @@ from numaplace.api.codec import Record
 
 MAX_REQUEST_BYTES: Final = 1 << 20
 MAX_WAIT_SECONDS: Final = 8.0
-"""A longer ``wait_seconds`` counts as this."""
+"""The upper limit of ``TurnRequest.wait_seconds``. A larger value is reduced to this one."""
 
 NO_WAIT_SECONDS: Final = 0.001
 """The ``wait_seconds`` of a pod that is announced although it cannot wait for a turn."""
 
 WAIT_LABEL: Final = "numaplace.io/wait-for-alignment"
-"""On a pod or a namespace: how long a pod would rather stay Pending than be split."""
+"""The label, on a pod or a namespace, that says how long a pod should stay Pending to avoid being split."""
 
 
 class Verdict(StrEnum):
@@ -36,11 +39,18 @@ class Verdict(StrEnum):
     REJECT = "reject"
     """The kubelet, or a strict ``placement.policy``, is certain to reject the pod."""
     SPLIT = "split"
-    """Only with ``AlignmentWait.hold``: the node would split the pod now. No turn has begun."""
+    """The node would split the pod now, so no turn has begun.
+
+    The daemon gives this verdict only if the request has ``AlignmentWait.hold``.
+    """
     BUSY = "busy"
     """No turn could start in time, or too many pods wait. The pod is neither steered nor checked."""
     UNAVAILABLE = "unavailable"
-    """A resource of the pod is not registered with the kubelet yet, or a waiting pod cannot be judged."""
+    """The daemon cannot take the pod yet.
+
+    Either a resource of the pod is not registered with the kubelet, or the pod waits for alignment and the
+    daemon cannot tell whether it would be split.
+    """
 
 
 class Alignment(StrEnum):
@@ -52,10 +62,15 @@ class Alignment(StrEnum):
 
 
 class AlignmentWait(Record, frozen=True):
-    """Says that ``WAIT_LABEL`` is in use. At most one field is set, and none once the pod's wait is over.
+    """Tells the daemon that ``WAIT_LABEL`` is in use, and what the label means for this pod.
 
-    With ``hold``, the gate denies a pod that would be split. ``exempt`` says why it binds such a pod all the
-    same, and ``invalid`` describes a wrong value; the daemon reports both. Daemons before 0.6.0 ignore it.
+    At most one field is set. None is set once the pod's wait is over.
+
+    - ``hold`` means that the gate denies the binding if the pod would be split.
+    - ``exempt`` says why the gate binds the pod even if it would be split.
+    - ``invalid`` says what is wrong with the label's value.
+
+    The daemon reports the texts of ``exempt`` and ``invalid``. Daemons before 0.6.0 ignore this whole record.
     """
 
     hold: bool = False
@@ -64,10 +79,12 @@ class AlignmentWait(Record, frozen=True):
 
 
 class TurnRequest(Record, frozen=True):
-    """``pod`` is the v1 Pod as JSON. The daemon responds within ``wait_seconds`` of the connection.
+    """The body of the request.
 
-    With ``check``, the daemon returns the verdict at once, starts no turn and publishes nothing.
-    ``may_deny`` has no effect: gates before 0.3.0 send it, and deny the binding after ``busy``.
+    - ``pod`` is the v1 Pod as JSON.
+    - ``wait_seconds`` is the time within which the daemon responds, counted from the start of the connection.
+    - With ``check``, the daemon returns the verdict at once, starts no turn and publishes nothing.
+    - ``may_deny`` has no effect. Gates before 0.3.0 send it, and deny the binding after the verdict ``busy``.
     """
 
     PATH: ClassVar[str] = "/turn"
@@ -80,12 +97,16 @@ class TurnRequest(Record, frozen=True):
 
 
 class TurnResponse(Record, frozen=True):
-    """``reason`` is a stable code for ``cause``, a sentence that names no other pod.
+    """The body of the response.
 
-    For ``reject``, the reason is the kubelet's, such as ``TopologyAffinityError``. For ``allow``, it says why
-    the pod is not ``steered``. ``numa_nodes`` is where the pod is expected; it is empty if that is unknown.
-    ``resources`` are the resources whose pods the kubelet rejects while the daemon is down. ``alignment`` is
-    an ``Alignment``, or empty if the pod was not judged for an ``AlignmentWait``.
+    - ``cause`` is a sentence that explains the verdict. It never names another pod.
+    - ``reason`` is a stable code for the cause. For the verdict ``reject``, it is the kubelet's reason, such
+      as ``TopologyAffinityError``. For ``allow``, it says why the pod is not ``steered``.
+    - ``numa_nodes`` are the NUMA nodes on which the pod is expected. It is empty if they are unknown.
+    - ``resources`` are the resources that depend on the daemon: while the daemon is down, the kubelet rejects
+      pods that request them.
+    - ``alignment`` is a value of ``Alignment``. It is empty unless the daemon has judged the pod for an
+      ``AlignmentWait``.
     """
 
     verdict: str = Verdict.ALLOW.value
