@@ -1,15 +1,21 @@
 """Reads the Nodes, pods and disruption budgets that ``kubectl numaplace fit`` appends to ``--daemons -``.
 
-A daemon may not list them, so the kubectl plugin's ``lines.drain`` does, with its user's credentials. It
-sends only the fields that decide where a pod can run: no variables, arguments or annotations.
+A daemon has no permission to list these objects. So the kubectl plugin lists them with its user's credentials
+(see its ``lines.drain``). It sends only the fields that decide where a pod can run, and no environment
+variables, arguments or annotations.
 
-A line has a keyword and the fields of ``NodeLine``, ``PodLine`` or ``BudgetLine``, separated by tabs. A field
-is empty if it is missing, has compact JSON for an object or a list, and has spaces between several values.
-``unread`` names a listing that has failed, and ``option`` an option of kubectl that selects the cluster.
-Further keywords and fields are ignored, so a newer plugin can add some.
+Each line has a keyword, followed by fields that are separated by tabs:
 
-The command shares the daemon's memory limit. Replicas have equal fields, so the parsed values are cached and
-shared between them.
+- After ``node``, ``pod`` and ``budget`` come the fields of ``NodeLine``, ``PodLine`` and ``BudgetLine``.
+- After ``unread`` comes a kind of object that could not be listed.
+- After ``option`` comes an option of kubectl that selects the cluster.
+
+A missing value is an empty field. An object or a list is written as compact JSON, and several values in one
+field are separated by spaces. Unknown keywords and additional fields are ignored, so that a newer plugin can
+add some.
+
+The command runs in a daemon's container, and shares its memory limit. The replicas of a workload have equal
+fields, so the parsed values are cached and shared between them.
 """
 
 from __future__ import annotations
@@ -150,8 +156,9 @@ def _budget(line: BudgetLine) -> Budget:
 
 
 def _pod(line: PodLine) -> ClusterPod:
-    # Blank the fields that differ between replicas, so that they share a cache entry. That includes the
-    # labels of a Job's or StatefulSet's pods, unless a spread constraint needs them.
+    # Blank the fields that differ between replicas, so that the replicas share a cache entry. Labels also
+    # differ between the pods of a Job or StatefulSet, so they are blanked unless a spread constraint needs
+    # them.
     spec = line._replace(name="", node="", deleted="", owner="", labels=line.labels if line.spread else "")
     requests, constraints, unchecked = _spec(spec, is_scheduled=bool(line.node))
     return ClusterPod(
@@ -176,8 +183,9 @@ def _pod(line: PodLine) -> ClusterPod:
 def _spec(line: PodLine, *, is_scheduled: bool) -> tuple[Requests, Constraints, tuple[str, ...]]:
     constraints, unchecked = _constraints(line), tuple(_unchecked(line))
     if affinity := tuple(_pod_term(term, line.namespace) for term in _objects(line.pod_affinity)):
-        # Two cases cannot be checked: the pods that a running replica needs may be evicted with it, and a
-        # namespaceSelector needs the labels of namespaces, which the listing lacks.
+        # A required pod affinity cannot be checked in two cases. For a running replica, the pods that it
+        # needs may be evicted together with it. For a namespaceSelector, the listing lacks the labels of the
+        # namespaces.
         if is_scheduled or any(term.namespaces is None for term in affinity):
             unchecked += ("required pod affinity",)
         else:

@@ -14,7 +14,7 @@ from numaplace.cli.console import Console, command_parser
 from numaplace.cli.main import COMMANDS
 
 _Words = Mapping[str, Mapping[str, Sequence[str]]]
-"""By command, its options and actions, each with the values that it takes."""
+"""For each command, its options and subcommands. Each of those maps to the values that it accepts."""
 
 _BASH = """\
 _numaplace() {{

@@ -1,4 +1,4 @@
-"""A command's streams and environment. Passed in, so that tests need no patches."""
+"""A command's output streams and environment. They are passed as an argument, so tests need no patching."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ _HARMFUL = re.compile(
 
 
 def harmless(text: str, *, colour: bool = False) -> str:
-    """Escape control characters as JSON does: device ids and peers' messages may contain any.
+    """Escape control characters as JSON does. Device ids and messages of other programs may contain them.
 
-    With ``colour``, the commands' own styles stay; none of them hides text.
+    With ``colour``, the escape sequences of the commands' own styles are kept. None of those can hide text.
     """
 
     def escape(match: re.Match[str]) -> str:
@@ -42,7 +42,7 @@ def harmless(text: str, *, colour: bool = False) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Console:
-    """``out`` for data, ``err`` for messages, and the environment."""
+    """A command's environment, with the stream ``out`` for its results and ``err`` for its messages."""
 
     out: TextIO = field(default_factory=lambda: sys.stdout or _null_stream())
     err: TextIO = field(default_factory=lambda: sys.stderr or _null_stream())
@@ -148,7 +148,10 @@ def add_config_option(parser: ArgumentParser | _ArgumentGroup) -> None:
 
 
 def add_output_option(parser: ArgumentParser, *, people: str = "table") -> None:
-    """Add ``-o``. Its values are the readable format ``people``, which is the default, JSON and YAML."""
+    """Add the option ``-o``, which accepts ``json``, ``yaml`` and a human-readable format.
+
+    ``people`` is the name of the human-readable format, which is the default.
+    """
     parser.add_argument(
         "-o",
         "--output",

@@ -92,9 +92,10 @@ def main(
 ) -> int:
     """Run the command line; return the exit code: 0 success, 1 the check failed, 2 bad input or usage."""
     if os.getpid() == 1:
-        # The kernel drops a SIGTERM for PID 1 that has no handler. A daemon whose pod is deleted during its
-        # start would then go on to attach to the vendors' plugins, and be killed after the grace period
-        # without returning their resources to them.
+        # The kernel drops a SIGTERM for PID 1 unless the process has a handler. Without this handler, a
+        # daemon whose pod is deleted during its start would keep running, and take over the resources of the
+        # vendors' plugins. It would then be killed after the grace period, without returning those resources
+        # to the plugins.
         signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
     console = console or Console()
     # gRPC's C core writes lines of its own to standard error, even when a kubelet just restarts.
@@ -165,6 +166,6 @@ def _fail(console: Console, error: Exception, code: int) -> int:
 
 
 def _close_quietly(console: Console) -> None:
-    """Redirect stdout: the interpreter flushes it once more at exit, which would fail."""
+    """Redirect stdout to ``/dev/null``, because the interpreter's final flush would otherwise fail again."""
     if console.out is sys.stdout:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -92,8 +92,8 @@ def hints(config: Config) -> Iterator[str]:
         settings = read_kubelet_config(
             file=file, directory=None, procfs=config.host.procfs, socket=socket
         ).settings
-    # Without the kubelet's settings, declared requests show that an aligning policy is intended. Assume
-    # restricted, which needs the most settings.
+    # If the kubelet's settings are unknown, a configured ``steering.requests`` shows that the user expects a
+    # Topology Manager policy that aligns. Assume restricted, which needs the most settings.
     policy = settings.policy if settings else PolicyName.RESTRICTED if config.steering.requests else None
     own_strategy = settings is not None and NUMA_ALLOCATION_STRATEGY in settings.options
     acts = config.serves or config.gate.service_account

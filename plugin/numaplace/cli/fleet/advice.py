@@ -1,6 +1,7 @@
 """The advice of ``fit`` and ``report``: the NUMA nodes that could hold a container, and the caveats.
 
-Those NUMA nodes are the *room*. A *doubt* is a reason why a new pod may be placed elsewhere all the same.
+Those NUMA nodes are called the *room* (``core.explain.room``). A *doubt* is a reason why a new pod might be
+placed elsewhere although the room exists. *Claimed* devices are those that pods get through DRA claims.
 """
 
 from __future__ import annotations
@@ -25,9 +26,10 @@ from numaplace.core.topology_manager.options import PolicyName
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """``doubts`` are clauses. Without any, the container is aligned once the pods ``room.leaving`` are gone.
+    """The advice for one container on one node.
 
-    ``unplaced`` are the resources that neither numaplace nor the kubelet aligns.
+    ``doubts`` are phrases for messages. If there are none, the container will be aligned once the pods in
+    ``room.leaving`` are gone. ``unplaced`` are the resources that neither numaplace nor the kubelet aligns.
     """
 
     room: Room
@@ -70,9 +72,12 @@ def _vendor_may_split(
 ) -> bool:
     """Return whether the plugin can choose devices that the container's other resources cannot follow.
 
-    The plugin takes shares from the least busy cards, wherever those are. For one whole device, it follows
-    numaplace's preference. It keeps several whole devices together, but chooses their NUMA node by links that
-    numaplace does not know.
+    The answer depends on what the container requests:
+
+    - For shares of cards, the plugin uses the least busy cards, on whichever NUMA node they are.
+    - For one whole device, the plugin follows numaplace's preference.
+    - For several whole devices, the plugin keeps them together. But it chooses their NUMA node by the links
+      between the devices, which numaplace does not know.
     """
     if not view.located[resource].sharing.whole:
         return True
@@ -90,8 +95,9 @@ def _vendor_may_split(
 def _first_fit_doubts(state: State, after: Snapshot, *, request: Amounts, mask: int) -> Iterator[str]:
     """Yield a doubt if the scheduler can take claimed devices outside the room.
 
-    It takes the first free ones in the driver's order, which ``/state`` does not show. With 3 + 4 free GPUs,
-    a pod with four usually gets 3 + 1.
+    The scheduler takes the first free devices in the driver's order, which ``/state`` does not show. For
+    example, one NUMA node has three free GPUs and the other has four. A pod that requests four then usually
+    gets three from the first NUMA node and one from the second.
     """
     claimed = [name for name in state.claimed if name in request]
     elsewhere = after.topology.mask & ~mask

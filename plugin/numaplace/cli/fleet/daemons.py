@@ -27,12 +27,16 @@ FORBIDDEN = "403"
 MAX_CONCURRENT_REQUESTS = 256
 
 _Source = bytes | str | PeerError
-"""A node's compressed ``/state``, a line with a URL or an error message, or the error of a failed request."""
+"""What is known about one node before it is decoded.
+
+This is its compressed ``/state`` response, or the error of a failed request, or text from its line in
+``--daemons``. That text is the daemon's URL, or ``!`` followed by an error message.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class FleetNode:
-    """A node by its name in the cluster. Without ``state``, ``problem`` says why.
+    """One node of the cluster. If its ``state`` is ``None``, ``problem`` says why.
 
     ``view`` is also ``None`` until the daemon has the kubelet's first PodResources List.
     """
@@ -75,7 +79,11 @@ def add_fleet_options(parser: ArgumentParser) -> None:
 
 
 def read_fleet(arguments: Namespace, console: Console) -> Fleet:
-    """Return the nodes by name. ``InputError`` for an invalid list, ``PeerError`` if no daemon responds."""
+    """Read the state of the nodes.
+
+    Raises ``InputError`` if the list in ``--daemons`` is invalid. Raises ``PeerError`` if the local daemon,
+    or all other daemons, cannot be read.
+    """
     if arguments.daemons is None:
         name, client = console.env.get(NODE_NAME_ENV) or platform.node(), local_daemon(arguments, console)
         body = asyncio.run(_fetch_states({name: client}))[name]

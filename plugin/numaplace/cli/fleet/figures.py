@@ -1,4 +1,8 @@
-"""The near NICs, empty nodes and split containers of all nodes, for ``report`` and ``assess``."""
+"""The totals over all nodes with which ``report`` and ``assess`` summarize a cluster.
+
+They count the GPUs that have a nearby NIC, the GPU nodes on which no GPU is in use, and the *split*
+containers, which are on more NUMA nodes than they need.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,11 @@ from numaplace.core.state.figures import Figure, GpuRoom, gpu_room, near_gpus, s
 
 @dataclass(slots=True)
 class FleetFigures:
-    """The sums over the nodes. ``unread`` nodes have no allocation state, and are in no figure."""
+    """The sums over the nodes.
+
+    ``read`` counts the nodes that are included. ``unread`` counts the nodes that are left out because their
+    allocations are unknown.
+    """
 
     near: Figure = field(default_factory=Figure)
     room: GpuRoom = field(default_factory=GpuRoom)
@@ -36,11 +44,11 @@ class FleetFigures:
         self.room += room
 
     def is_known(self, figure: Figure) -> bool:
-        """Return false if the figure counts nothing only because data is missing."""
+        """Return whether the figure is known. It is not if its total is 0 only because data is missing."""
         return bool(figure.total) or (bool(self.read) and not figure.unknown)
 
     def text(self) -> str:
-        """Return a line for each figure. Nodes without GPUs have only split containers."""
+        """Return a line for each figure. If no node has GPUs, only the split containers are shown."""
         lines = []
         if self._applies(self.room.empty_nodes):
             near = self._share(self.near) if self._applies(self.near) else "no pod has GPUs and its own NICs"

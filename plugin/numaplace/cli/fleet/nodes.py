@@ -71,7 +71,7 @@ def _resources(node: FleetNode) -> Iterator[dict[str, Any]]:
 
 
 def _strategy(state: State, name: ResourceName, *, has_topology: bool) -> str | None:
-    """Return the strategy that places the resource; ``None`` if numaplace has no part in that."""
+    """Return the strategy that places the resource, or ``None`` if numaplace does not place it."""
     aligned = state.gated and MARKER in state.served and state.policy not in (None, PolicyName.NONE)
     pinned = state.nri and not is_extended_resource(name) and name not in state.claimed
     placed = name in state.served or (has_topology and (aligned or pinned))
@@ -117,5 +117,8 @@ def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:
 
 
 def _placed(resource: dict[str, Any]) -> bool:
-    """Return whether the resource has NUMA topology. If not, it is shown only if numaplace serves it."""
+    """Return whether the resource has NUMA topology.
+
+    The table shows a resource without topology only if numaplace applies a strategy to it.
+    """
     return any(numa["allocatable"] for numa in resource["numaNodes"])

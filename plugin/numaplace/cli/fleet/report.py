@@ -1,4 +1,9 @@
-"""``numaplace report``: split containers with the pods to evict, and GPUs with far or shared NICs."""
+"""``numaplace report``: shows the running containers that are badly placed.
+
+A container is *split* if it is on more NUMA nodes than it needs. For each split container, the report names
+the pods to evict so that it could be aligned. The report also shows the GPUs whose NIC is far away or shared
+with another GPU (``core.state.gpu_nics``).
+"""
 
 from __future__ import annotations
 
@@ -52,9 +57,10 @@ START_LATER = (
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A split container, and the ``advice`` for recreating its pod. ``held`` has the pods to evict.
+    """A split container, and the ``advice`` for recreating its pod.
 
-    ``needs_own_room`` is true if the new pod is aligned only once the old one has released its resources.
+    ``held`` has the resources of each pod that must be evicted first. ``needs_own_room`` is true if the new
+    pod can be aligned only after the old pod has released its resources.
     """
 
     node: str
@@ -163,7 +169,10 @@ def _needs_own_room(view: NodeView, amounts: Amounts, *, room: Room) -> bool:
 
 
 def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequence[PodKey]) -> bool:
-    """Return whether the whole pod fits where the container does. Its containers are admitted one by one."""
+    """Return whether all containers of the pod fit on as few NUMA nodes as this container needs.
+
+    The kubelet admits containers one by one, so the others could take the resources that this one needs.
+    """
     each = [Counter(amounts_with_topology(view.snapshot, one)) for one in found.pod.containers]
     if sum(map(bool, each)) == 1:
         return True
@@ -175,8 +184,8 @@ def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequen
         and found.container.cpus
         and len(ids_by_resource(found.container.devices)) > 1
     ):
-        # Another container of the pod may take the last GPU beside a NIC. This container's GPU then follows
-        # another NIC, but its CPUs do not.
+        # Another container of the pod may take the last GPU that is near a NIC. This container's GPU is then
+        # chosen near another NIC, possibly on another NUMA node, but its CPUs do not move with the GPU.
         return False
     whole_pod, gone = sum(each, Counter[ResourceName]()), {found.pod.key, *leaving}
     room = find_room(view, whole_pod, but=gone)

@@ -34,7 +34,7 @@ class Unknowns:
 
 
 def gaps_of(state: State, view: NodeView) -> Iterator[tuple[str, str]]:
-    """Yield the code of ``doctor``'s finding, and a message."""
+    """Yield each fact that is unknown on the node, as the code of ``doctor``'s finding and a message."""
     if state.flat_bus:
         yield (
             "pci-bus-flat",

@@ -19,12 +19,16 @@ from numaplace.doctor.cluster_objects import ClusterObjects, parse_cluster_objec
 from numaplace.doctor.findings import is_ok
 from numaplace.util.errors import InputError
 
-# Imported on use: these modules need Linux, and ``simulate`` shares an option with this command.
+# The modules that collect the facts are imported only where they are used, because they need Linux.
+# ``simulate`` also runs on other systems, and imports this module for a shared option.
 if TYPE_CHECKING:
     from numaplace.doctor.collect import ProbeOptions
 
 MAX_OBJECTS_BYTES = 8 << 20
-"""The command shares the daemon's memory limit. 5,000 nodes take about 1 MiB."""
+"""The size limit of the input of ``--cluster-objects``. The objects of 5,000 nodes take about 1 MiB.
+
+The limit is needed because the command runs in the daemon's container, and shares its memory limit.
+"""
 
 
 def parser() -> ArgumentParser:

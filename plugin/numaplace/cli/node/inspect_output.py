@@ -41,9 +41,9 @@ _NAME_WIDTH = 26
 
 @dataclass(frozen=True, slots=True)
 class DaemonDetails:
-    """The daemon's responses; ``None`` for an endpoint that is unavailable.
+    """The responses of the daemon's endpoints. A field is ``None`` if its endpoint is unavailable.
 
-    ``unlocated`` are the pods whose claimed devices are not shown, with the reason.
+    ``unlocated`` has the pods whose devices from DRA claims cannot be shown, each with the reason.
     """
 
     steering: Steering | None = None
@@ -247,9 +247,9 @@ def _resource_table(snapshot: Snapshot, *, colour: bool) -> str:
 
 
 def _places(snapshot: Snapshot, resource: ResourceName) -> Iterator[tuple[str, Usage]]:
-    """Yield the resource's usage on each NUMA node that has any, and then that without a NUMA node.
+    """Yield the resource's usage on each NUMA node that has some of it.
 
-    If there is neither, yield one empty row.
+    The usage of devices without a NUMA node comes last. If there is nothing to yield, yield one empty row.
     """
     per_node = [(str(node), usage) for node, usage in snapshot.per_node(resource).items()]
     found = [one for one in (*per_node, (NOWHERE, snapshot.off_nodes(resource))) if one[1] != NO_USAGE]

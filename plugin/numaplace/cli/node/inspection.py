@@ -139,10 +139,14 @@ async def _render(arguments: Namespace, console: Console) -> str:
 async def read_node(
     arguments: Namespace, config: Config
 ) -> tuple[NodeView, DaemonClient | None, Steering | None]:
-    """Build the view from the kubelet, which has the device ids. ``arguments`` are the node options.
+    """Read the node's allocations from the kubelet, because the daemon's ``/state`` lacks the device ids.
 
-    If a daemon responds, it adds the device topology that steering hides from the kubelet, and the CPUs and
-    memory assigned through NRI. Its client and its ``/steering`` response are returned as well.
+    ``arguments`` has the options of ``add_node_options``.
+
+    If a daemon responds, two things that the kubelet does not know are added. These are the NUMA nodes of the
+    devices that steering publishes without topology (``core.steering``), and the CPUs and memory that
+    numaplace has assigned through NRI. The result then also has the daemon's client and its ``/steering``
+    response.
     """
     address = _socket_address(arguments.socket or str(config.kubelet.pod_resources_socket))
     sysfs = arguments.sysfs or config.host.sysfs

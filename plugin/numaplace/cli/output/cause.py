@@ -1,4 +1,4 @@
-"""A ``Cause`` as lines and as a JSON document, for ``explain`` and ``fit``."""
+"""Renders why a pod is rejected and what would help, as text and as JSON, for ``explain`` and ``fit``."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.prediction.rejection import Need
 
 MOST_ADVISED_NODES = 20
-"""A command searches for changes on at most so many nodes, because it shares a daemon's container."""
+"""The most nodes on which a command searches for changes that would get a rejected pod admitted.
+
+The search is limited because the command runs in a daemon's container, and shares its resources.
+"""
 
 
 def cause_lines(cause: Cause) -> list[str]:

@@ -20,7 +20,7 @@ _LABEL_COLUMNS, _CELL_COLUMNS = 27, 8
 
 
 def gpus_text(counts: Sequence[Measures | GpuNics]) -> str:
-    """Return the sums of the counts."""
+    """Return sentences with the total numbers of GPUs that have NICs, and of those that are badly paired."""
     return (
         f"GPUs with NICs: {sum(one.gpus for one in counts):.0f}. "
         f"Without a near NIC: {sum(one.far for one in counts):.0f}. "

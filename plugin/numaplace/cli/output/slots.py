@@ -13,17 +13,23 @@ from numaplace.core.model.podresources import ids_by_resource
 from numaplace.core.state.snapshot import Snapshot
 
 MAX_SLOTS = 256
-"""More slots of one resource and NUMA node, such as time slices, are counted instead of drawn."""
+"""The most slots that are drawn for one resource on one NUMA node.
+
+If there are more, as with the time slices of GPUs, only their number is shown.
+"""
 FREE, UNHEALTHY, OTHER = ".", "!", "#"
 _MEANINGS = {FREE: "free", UNHEALTHY: "unhealthy", OTHER: "other"}
 _LETTERS = ascii_uppercase + ascii_lowercase
 
 Slots = Mapping[tuple[int, ResourceName], Sequence[str]]
-"""By NUMA node and resource, each slot's pod, or ``FREE``, ``UNHEALTHY`` or ``OTHER``."""
+"""The slots of each NUMA node and resource. A slot is a pod's name, ``FREE``, ``UNHEALTHY`` or ``OTHER``."""
 
 
 def slots_of(snapshot: Snapshot) -> Slots:
-    """Return a node's slots. A device of several NUMA nodes is on each, and one without topology on none."""
+    """Return a node's slots.
+
+    A device with several NUMA nodes gets a slot on each of them. A device without topology gets no slot.
+    """
     slots: dict[tuple[int, ResourceName], list[str]] = defaultdict(list)
     holders = {}
     for pod in sorted(snapshot.pods, key=lambda pod: pod.key):
@@ -55,9 +61,10 @@ def draw(
     colour: bool,
     in_order: Sequence[str] = (),
 ) -> str:
-    """Return the same NUMA nodes side by side, by title. ``split`` are each column's split pods.
+    """Draw several states of the same NUMA nodes side by side. ``columns`` has each state by its title.
 
-    The pods ``in_order`` get the letters A, B, C and so on, instead of their initials.
+    ``split`` has, for each title, the pods that are split over NUMA nodes. They are highlighted if colour is
+    on. The pods in ``in_order`` get the letters A, B, C and so on, instead of their initials.
     """
     places = list(next(iter(columns.values())))
     drawn = [one for slots in columns.values() for one in slots.values() if len(one) <= MAX_SLOTS]
@@ -80,7 +87,11 @@ def draw(
 
 
 def _marks(holders: Iterable[str], in_order: Sequence[str]) -> dict[str, str]:
-    """Give each pod a letter. Those not ``in_order`` get their initial, an unused one or ``OTHER``."""
+    """Give each pod a letter.
+
+    The pods in ``in_order`` get A, B, C and so on. Any other pod gets its initial if that is still unused,
+    and otherwise the first unused letter. When no letter is left, a pod gets ``OTHER``.
+    """
     marks = dict(zip(in_order, _LETTERS, strict=False))
     unused = list(_LETTERS[len(marks) :])
     for holder in holders:

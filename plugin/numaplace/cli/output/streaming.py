@@ -1,4 +1,7 @@
-"""Writes a long result as JSON or YAML item by item: a command may share a daemon's memory limit."""
+"""Writes a long result as JSON or YAML, one item at a time.
+
+This saves memory, because a command may run in a daemon's container and share its memory limit.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +14,15 @@ from numaplace.cli.console import API_VERSION, Console, file_text
 def say_streamed(console: Console, document: Mapping[str, Any], output: str) -> None:
     """Print a result as ``Console.say_result`` does, but in pieces.
 
-    The last value of a mapping may be an iterator of further mappings.
+    The last value of ``document`` may be an iterator of mappings, which is printed as a list. The last value
+    of each of those mappings may again be such an iterator.
     """
     for piece in _pieces({"apiVersion": API_VERSION, **document}, output):
         console.say(piece)
 
 
 def _pieces(document: Mapping[str, Any], output: str) -> Iterator[str]:
-    """Yield whole lines."""
+    """Yield the document's text in pieces, each of which consists of whole lines."""
     key, items = next(reversed(list(document.items())))
     item = next(items, None) if isinstance(items, Iterator) else None
     if item is None:

@@ -25,11 +25,11 @@ Cell = str | int
 
 
 WIDTH = 100
-"""Columns of output that does not go to a terminal."""
+"""The width, in characters, of output that does not go to a terminal."""
 FEWEST_COLUMNS = 16
-"""A narrower column would be harder to read than a long line."""
+"""The width below which a column is not wrapped. A narrower column is harder to read than a long line."""
 GAP = "    "
-"""Between two columns."""
+"""The space between two columns."""
 DETAIL_INDENT = 10
 
 _width: ContextVar[int | None] = ContextVar("width", default=None)
@@ -125,7 +125,7 @@ def _columns(text: str) -> int:
 
 
 def _fitted(headings: Sequence[str], cells: Sequence[Sequence[str]], width: int) -> list[list[str]]:
-    """Return the cells with the widest columns wrapped, as far as the lines are longer than ``width``."""
+    """Return the cells, with the widest columns wrapped until the table fits into ``width``, if possible."""
     columns = [
         max(map(len, [heading, *(line for row in cells for line in row[number].splitlines())]))
         for number, heading in enumerate(headings)

@@ -1,4 +1,7 @@
-"""``numaplace affinity -f FILE``: the node affinity that a goal adds to a manifest's pods."""
+"""``numaplace affinity -f FILE``: prints the node affinity that numaplace would add to a manifest's pods.
+
+The affinity depends on the chart's value ``goal``, which is ``pack`` or ``spread``.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +31,13 @@ from numaplace.core.scheduling.request import Request, request_of
 from numaplace.simulate.scenario.manifests import ManifestError, Workload, parse_manifests
 
 _FINISHING_KINDS = ("Job", "JobSet", "TrainingRuntime")
-"""Controllers whose kind has such an ending set a ``restartPolicy`` that lets their pods finish."""
+"""The suffixes of the kinds of controller that run their pods to completion.
+
+Such a controller sets a ``restartPolicy`` that lets its pods finish, even if the template has none.
+"""
 _RAY_KINDS = ("RayCluster", "RayCronJob", "RayJob", "RayService")
 _CONTROLLERS_LABELS = {"Notebook": {INDEX_LABEL: "0"}, "RayService": {RAY_SERVE_LABEL: "true"}}
-"""By kind, the labels that all its pods get although their template lacks them."""
+"""For each kind of controller, the labels that it adds to its pods although their template lacks them."""
 
 
 def parser() -> ArgumentParser:
@@ -88,7 +94,10 @@ def _request(workload: Workload, templates: ClaimTemplates) -> Request:
 
 
 def _choice(workload: Workload) -> Choice:
-    """Return the choice of the pod's label, else the default. The namespace's label is not known here."""
+    """Return which affinity the pod gets: the one that its label selects, or else the default.
+
+    The same label on the pod's namespace is not considered, because the manifest does not show it.
+    """
     template = workload.template_section
     if label := text_at(template, "metadata", "labels", CHOICE_LABEL):
         if label not in tuple(Choice):
@@ -108,7 +117,8 @@ def _choice(workload: Workload) -> Choice:
 def _has_replicas(workload: Workload) -> bool:
     """Return whether the workload's pods count as replicas, once their controller has created them.
 
-    All pods of a StatefulSet, including pod 0, share an affinity that is pasted into their template.
+    Pod 0 of a StatefulSet is normally not a replica (see ``is_replica``). Here it counts as one, because the
+    user pastes the affinity into the template that all pods share.
     """
     kind, template = workload.kind, workload.template_section
     if kind == "Pod":

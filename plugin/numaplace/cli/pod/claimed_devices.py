@@ -26,7 +26,7 @@ class _Exactly(msgspec.Struct, rename="camel"):
 
 
 class _Request(_Exactly, rename="camel"):
-    """Version v1beta1 has the fields of ``exactly`` in the request itself."""
+    """A device request of a claim. In API version v1beta1, the fields of ``exactly`` are in the request."""
 
     name: str = ""
     exactly: _Exactly | None = None
@@ -57,14 +57,18 @@ class _Template(msgspec.Struct):
 
 @dataclass(slots=True)
 class Claimed:
-    """``counts`` are by the resource of each DeviceClass. ``uncounted`` explains all other requests."""
+    """The devices that a workload's claims request.
+
+    ``counts`` has the number of devices of each DeviceClass, under the class's extended resource name.
+    ``uncounted`` describes each claim or request that could not be counted, with the reason.
+    """
 
     counts: Counter[ResourceName] = field(default_factory=Counter)
     uncounted: list[str] = field(default_factory=list)
 
 
 class ClaimTemplates:
-    """A file's templates. Raises ``ManifestError`` for an invalid one."""
+    """The ResourceClaimTemplates of a file. The constructor raises ``ManifestError`` if one is invalid."""
 
     def __init__(self, templates: Sequence[Section]) -> None:
         self._devices = {
@@ -73,7 +77,11 @@ class ClaimTemplates:
         }
 
     def claimed_by(self, workload: Workload) -> Claimed:
-        """Count the requests for which the scheduler takes a class's first free devices."""
+        """Count the devices that the workload's claims request.
+
+        A request is counted only if the scheduler simply takes the first free devices of a DeviceClass for
+        it.
+        """
         claimed = Claimed()
         for entry in items_at(workload.template_section, "spec", "resourceClaims"):
             claim, name = f"claim {text_at(entry, 'name')}", text_at(entry, "resourceClaimTemplateName")

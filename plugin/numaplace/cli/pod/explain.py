@@ -1,4 +1,7 @@
-"""``numaplace explain``: why a pod lands where it does, or why not; in a scenario, or on live nodes."""
+"""``numaplace explain``: shows why a pod is placed where it is, or why it is rejected.
+
+The pod is either part of a simulated scenario, or comes from a manifest and is checked against live nodes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""``numaplace explain -f``: pods of manifests on live nodes, whether rejected, running or not yet placed."""
+"""``numaplace explain -f``: explains the pods of a manifest against the state of live nodes.
+
+A pod may have been rejected, may be running, or may not have a node yet.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +37,11 @@ MAX_PREDICTIONS = 20_000
 
 @dataclass(frozen=True, slots=True)
 class LivePrediction:
-    """The model's verdict for the pod on a node as it is now. It is kept compressed: there may be many."""
+    """The prediction of whether a node, as it is now, would admit a pod.
+
+    ``packed`` has the JSON document and the lines of text. They are compressed, because there may be
+    thousands of predictions.
+    """
 
     node: str
     admits: bool
@@ -60,10 +67,11 @@ class LivePrediction:
 
 @dataclass(slots=True)
 class LivePod:
-    """A workload's pod, and the verdicts so far.
+    """A workload's pod, with the predictions for the nodes that have been checked so far.
 
-    ``record`` is the daemon's record of the pod's rejection, if it has one. ``containers`` are a running
-    pod's allocations, each with the mask of its NUMA nodes. ``rejecting`` counts the nodes that reject it.
+    - ``record`` is the daemon's record of the pod's rejection, if there is one.
+    - ``containers`` has the allocations of a running pod's containers, each with the mask of its NUMA nodes.
+    - ``rejecting`` counts the nodes that would reject the pod.
     """
 
     workload: Workload
@@ -76,7 +84,11 @@ class LivePod:
 
     @property
     def scheduling_message(self) -> str:
-        """Why a pending pod has no node, although one may admit it, as when it waits for alignment."""
+        """The scheduler's message for a pending pod that has no node yet.
+
+        It explains why the pod is unscheduled even if some node would admit it. For example, the pod may be
+        waiting for a node that can align it.
+        """
         if self.state != PENDING or self.workload.node:
             return ""
         conditions = items_at(self.workload.keys.section, "status", "conditions")
@@ -95,9 +107,11 @@ def explain_live(
     *,
     advance: Callable[[], None],
 ) -> list[LivePod]:
-    """Explain each pod on its node, or on all ``nodes`` if it has none. ``records`` are by UID.
+    """Explain each pod on its own node, or on all ``nodes`` if it is not bound to one.
 
-    The nodes are decoded once, and ``advance`` is called after each. ``InputError`` for too much work.
+    ``records`` has the daemon's records of rejections, by pod UID. Each node is decoded only once, and
+    ``advance`` is called after each node. Raises ``InputError`` if more than ``MAX_PREDICTIONS`` would be
+    needed.
     """
     pods = [_live_pod(workload, records) for workload in workloads]
     by_node: dict[str, list[LivePod]] = {}
@@ -148,7 +162,8 @@ def _known(node: FleetNode) -> KnownNode | str:
 def _cause(known: KnownNode, found: LivePod) -> Cause:
     """Explain the pod on one node.
 
-    Only static managers report what is allocatable. Otherwise the machine's size is the limit, as in ``fit``.
+    The kubelet reports allocatable CPUs and memory only if their managers have the static policy. Where no
+    allocatable amount is known, the machine's size is used as the limit, as in ``fit``.
     """
     bounds = upper_bounds(known.view, found.pod.effective_requests)
     bounded = replace(known, allocatable={**bounds, **known.allocatable})
@@ -156,7 +171,11 @@ def _cause(known: KnownNode, found: LivePod) -> Cause:
 
 
 def _if_running(found: LivePod, cause: Cause, view: NodeView | None) -> Cause:
-    """If the pod is admitted, record its allocations and return only why it has no exclusive CPUs."""
+    """If the node has already admitted the pod, record the pod's allocations in ``found``.
+
+    The result then only explains why containers have no exclusive CPUs. For a pod that is not admitted,
+    ``cause`` is returned unchanged.
+    """
     pod = found.pod
     use = next((one for one in view.pods if one.key == pod.key), None) if view else None
     if found.workload.status("phase") != "Running" and use is None:
@@ -172,7 +191,10 @@ def _if_running(found: LivePod, cause: Cause, view: NodeView | None) -> Cause:
 
 
 def live_document(found: LivePod) -> dict[str, Any]:
-    """Return the keys that ``docs/internals/json.md`` describes; the last is an iterator."""
+    """Return the pod's JSON document, which ``docs/internals/json.md`` describes.
+
+    The value of the last key is an iterator, so that ``say_streamed`` can print it item by item.
+    """
     workload, record = found.workload, found.record or RejectedPod("")
     return {
         "kind": workload.kind,

@@ -151,7 +151,8 @@ async def _run(
     with importing():
         from numaplace.gate.app import Gate, Settings
         from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
-    # asyncio allocates 256 KiB for each TLS connection, and for each read from it.
+    # Keep freed memory for reuse, because asyncio allocates 256 KiB for each TLS connection, and again for
+    # each read from it.
     keep_freed()
 
     # The gate has few replicas, so it can keep idle connections open, which makes a burst faster.

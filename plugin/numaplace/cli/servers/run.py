@@ -18,7 +18,7 @@ from numaplace.daemon.watchdog.program import recover
 from numaplace.util.heap import give_back, importing, keep_freed
 
 STARTED_SECONDS = 2.0
-"""After this time, the memory that only the start needed is returned to the system."""
+"""This long after the daemon's start, the memory that only the start needed is returned to the system."""
 
 
 def parser() -> ArgumentParser:
@@ -51,7 +51,7 @@ def parser() -> ArgumentParser:
 
 
 def config_loader(arguments: Namespace, env: Mapping[str, str]) -> Callable[[], Loaded]:
-    """Return the function that reads the configuration each time it is called (SIGHUP)."""
+    """Return a function that reads the configuration anew at each call, so that SIGHUP can reload it."""
     file, flags = _sources(arguments, env)
     return lambda: load_config(file, env=env, flags=flags)
 
@@ -67,7 +67,8 @@ def _sources(arguments: Namespace, env: Mapping[str, str]) -> tuple[Path | None,
 def _recover_first(arguments: Namespace, env: Mapping[str, str]) -> None:
     """Repair the kubelet's device lists if an earlier daemon was killed while attached to vendor plugins.
 
-    This runs first, so that it also happens if this start fails.
+    ``core.attaching`` explains why the repair is needed. It runs before the configuration is validated, so
+    that it also happens if this daemon then fails to start.
     """
     file, flags = _sources(arguments, env)
     for directory in likely_plugin_directories(file, env=env, flags=flags):

@@ -31,7 +31,11 @@ MARKED = f"pack and spread assume the gate, and a namespace whose pods get {MARK
 def comparison_tables(
     scenario: Scenario, found: Sequence[Compared], *, now: Measures | None, colour: bool
 ) -> str:
-    """Return the tables. ``now`` describes the running pods if the steps replay them."""
+    """Return the tables of the comparison.
+
+    If the scenario only recreates the pods that run on a node, ``now`` has the measures of their present
+    placement. Otherwise it is ``None``.
+    """
     shown = [one for one in found if not one.problems]
     gated = any(one.setting.enforcement is Enforcement.GATE for one in shown)
     parts = [] if now is None else [REPLAYED]
@@ -70,7 +74,8 @@ def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) 
     for number, step in enumerate(scenario.steps):
         if not isinstance(step, Create):
             continue
-        # NICs follow GPUs across NUMA nodes, so only the measures can tell whether such a pod is split.
+        # A pod's NICs are placed beside its GPUs, even if those are on several NUMA nodes. Using several NUMA
+        # nodes therefore does not show that such a pod is split, and this table does not mark it.
         requested = {kinds.get(name) for one in step.pod.in_order for name in one.limits if one.limits[name]}
         paired = requested >= {DeviceKind.GPU, DeviceKind.NIC}
         several = len(step.pod.in_order) > 1
@@ -98,7 +103,10 @@ def _request(container: Container) -> str:
 
 
 def _cell(spread: Spread, runs: int, *, paired: bool, colour: bool) -> str:
-    """Return the outcomes, the most frequent first; with shares if there are several."""
+    """Return a container's outcomes, beginning with the most frequent.
+
+    If there are several outcomes, each is shown with its percentage of the runs.
+    """
     outcomes: dict[str, int] = {}
     for nodes, count in spread.nodes.items():
         outcomes[_nodes(nodes, paired=paired, colour=colour)] = count

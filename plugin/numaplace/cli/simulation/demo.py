@@ -1,4 +1,7 @@
-"""``numaplace demo``: the kubelet alone and each goal, on a simulated node."""
+"""``numaplace demo``: shows where pods land on a simulated node, without numaplace and with each goal.
+
+The *goals* are ``pack``, which fills one NUMA node first, and ``spread``, which balances the NUMA nodes.
+"""
 
 from __future__ import annotations
 

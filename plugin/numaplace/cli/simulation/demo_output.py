@@ -29,7 +29,7 @@ def picture(goals: Mapping[str, DemoRun], *, colour: bool) -> str:
 
 
 def conclusion(goals: Mapping[str, DemoRun]) -> str:
-    """Return each goal's split pods and balance, and when to choose it."""
+    """Return a table of each goal's split pods and VFs in use, followed by advice on choosing a goal."""
     rows = [
         (
             goal,

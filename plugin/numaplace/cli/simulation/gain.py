@@ -1,4 +1,7 @@
-"""The summary of ``simulate --from-topology --compare``: the effect of a goal on this machine."""
+"""The summary of ``simulate --from-topology --compare``: the effect of a goal on this machine.
+
+The *goal* is the chart's value ``goal``, which is ``pack`` or ``spread``.
+"""
 
 from __future__ import annotations
 
@@ -56,8 +59,9 @@ def gain_sentences(
 ) -> Iterator[str]:
     """Yield what is better and what is worse than without numaplace, and what NRI adds.
 
-    If the pods request NICs beside GPUs, ``without_nics`` has the results without these requests. Those
-    results apply with any network. They are shown second, because a near NIC brings the largest gain.
+    If the pods request both GPUs and NICs, ``without_nics`` has the results for the same pods without their
+    NIC requests. Those results hold however the cluster provides its network. They are shown after the
+    results with NICs, because a nearby NIC brings the largest gain.
     """
     alone, placed, pinned = _results(found, goal)
     subject = f"with goal: {goal}"
@@ -111,7 +115,7 @@ def _changes(alone: Compared, placed: Compared) -> list[_Change]:
             ("Containers that miss a link between their GPUs", alone.poorly_linked, placed.poorly_linked),
         )
     ]
-    # Packing is uneven on purpose.
+    # Compare the imbalance only for ``spread``, because ``pack`` fills the NUMA nodes unevenly on purpose.
     if placed.setting.strategy is Strategy.LEAST_ALLOCATED:
         for resource, before in alone.measures.imbalance.items():
             after = placed.measures.imbalance.get(resource, 0)
@@ -120,7 +124,10 @@ def _changes(alone: Compared, placed: Compared) -> list[_Change]:
 
 
 def picture(scenario: Scenario, found: Sequence[Compared], *, goal: str, colour: bool) -> str:
-    """Draw a typical run without numaplace, and the goal's. Empty if no device has a NUMA node."""
+    """Draw a typical run without numaplace beside a run with the goal.
+
+    Return an empty string if no device has a NUMA node.
+    """
     runs = {
         one.setting.title: simulate(with_setting(scenario, one.setting), seed=one.typical_seed)
         for one in _results(found, goal)[:2]

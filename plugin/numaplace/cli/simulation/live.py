@@ -1,4 +1,4 @@
-"""``numaplace simulate --from-node``: reads this node, for a scenario that begins as it is now."""
+"""``numaplace simulate --from-node``: writes a scenario that begins with this node's present state."""
 
 from __future__ import annotations
 
@@ -133,8 +133,8 @@ class _Reader:
             client = ApiClient(find_credentials(self._env), user_agent=f"numaplace/{__version__}")
         except InputError:
             return kubelet, specs
-        # The two requests need different permissions, so either may fail. The file has a note on what is
-        # missing.
+        # The two requests need different permissions, so either may fail alone. The printed scenario then has
+        # a note that says what is missing.
         with closing(client):
             if not specs:
                 with suppress(PeerError):

@@ -31,7 +31,7 @@ MOST_SETS = 4
 _HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY")
 
 Row = tuple[tuple[str, ...], str]
-"""The cells, and the lines below them."""
+"""One row of the table of steps: its cells, and the text that is printed below them."""
 
 
 def numa(mask: int | None) -> str:
@@ -40,7 +40,10 @@ def numa(mask: int | None) -> str:
 
 
 def steps_table(steps: Sequence[StepResult], *, colour: bool = False) -> str:
-    """Return a row for each step, or for each of its containers. The devices and the reason follow it."""
+    """Return a table with a row for each step, or for each container of a pod that the step admits.
+
+    A container's devices and the reason for its placement are printed below its row.
+    """
     rows: list[Row] = []
     for step in steps:
         match step:
@@ -110,7 +113,7 @@ def _why_of(step: Created, container: ContainerResult) -> Iterator[str]:
 
 
 def _decided_by(step: Created, container: ContainerResult) -> str:
-    """Return why the container is on its NUMA nodes, and whether it was steered there."""
+    """Return why the container is on its NUMA nodes, and whether ``core.steering`` directed it there."""
     steered = {one.container: one for one in step.steering}
     one = steered.get(container.name, steered.get(""))
     if one is None:
@@ -169,12 +172,19 @@ def _why(container: ContainerResult) -> str:
 
 
 def by_chance(container: ContainerResult) -> bool:
-    """Return whether neither numaplace nor the Topology Manager narrowed the kubelet's random offer."""
+    """Return whether neither numaplace nor the Topology Manager influenced the choice of the devices.
+
+    The kubelet then picks them at random, or follows the preference of a vendor's plugin.
+    """
     return bool(container.devices) and container.affinity is None and not container.placements
 
 
 def spread_table(spreads: Sequence[Spread], runs: int, *, colour: bool = False) -> str:
-    """Return how often each container was admitted, on one NUMA node, and on which."""
+    """Return a table of each container's outcomes over all runs.
+
+    It shows how often the container was admitted, how often it was on a single NUMA node, and which NUMA
+    nodes it got most often.
+    """
     headings = ("POD", "CONTAINER", "ADMITTED", "ON ONE NUMA NODE", "NUMA NODES")
     rows = []
     for one in spreads:
@@ -192,7 +202,11 @@ def percent(count: int, runs: int) -> str:
 
 
 def node_table(node: Sequence[NodeUse], *, colour: bool = False) -> str:
-    """Return a row for each resource on each NUMA node that has any: some machines have many empty ones."""
+    """Return a table with a row for each resource on each NUMA node.
+
+    A NUMA node that has none of a resource gets no row for it, because some machines have many empty NUMA
+    nodes.
+    """
     headings = ("RESOURCE", "NUMA", "ALLOCATABLE", "ALLOCATED", "FREE", "SCORE")
     rows = []
     resources = sorted({resource for one in node for resource in one.allocatable})

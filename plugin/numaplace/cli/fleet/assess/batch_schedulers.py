@@ -1,4 +1,4 @@
-"""For ``assess``: the settings without which a batch scheduler chooses nodes that split pods."""
+"""The advice of ``assess`` for batch schedulers, which need extra settings to avoid nodes that split pods."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ _RECIPES = {
 
 
 def recipes_text(schedulers: Collection[str]) -> str:
-    """Return a line for each known scheduler. Its settings cannot be read, so they may be correct already."""
+    """Return a line of advice for each of these schedulers that numaplace knows.
+
+    numaplace cannot read a scheduler's settings, so the user may have followed the advice already.
+    """
     lines = [text for scheduler, text in _RECIPES.items() if scheduler in schedulers]
     if lines:
         lines.append("Unless you have done so, follow docs/scheduler.md#batch-schedulers.")

@@ -1,4 +1,7 @@
-"""The sentences that compare the replay of a setting with the replay without numaplace."""
+"""The sentences that compare the replay of a setting with the replay without numaplace.
+
+A *replay* creates a node's running pods again on an empty simulated node (``simulate.assessment``).
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,10 @@ def gain_lines(assessed: Assessed, advice: Setting) -> Iterator[str]:
 
 
 def active_gain_lines(assessed: Assessed, active: Setting) -> Iterator[str]:
-    """Yield the gain of a setting in effect. Only the replay can show the same pods without numaplace."""
+    """Yield the gain of a setting that is already in effect.
+
+    The gain is estimated from the replay, because only the replay shows the same pods without numaplace.
+    """
     group = assessed.group
     if active not in assessed.results:
         yield "No pod was replayed with it, so its gain is unknown."
@@ -62,7 +68,10 @@ def _alone(assessed: Assessed) -> Measures:
 
 
 def _changes(assessed: Assessed, setting: Setting) -> list[str]:
-    """Describe the counts that differ, the most important first; if none does, the imbalances that fall."""
+    """Describe the counts that the setting changes, beginning with the most important.
+
+    If it changes no count, describe the imbalances between NUMA nodes that it reduces.
+    """
     alone = _alone(assessed)
     placed = assessed.results.get(setting, alone)
     near = "a NIC of the nearest NUMA node" if assessed.group.flat_bus else "a near NIC"

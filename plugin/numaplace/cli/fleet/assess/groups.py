@@ -27,17 +27,22 @@ from numaplace.simulate.simulator.comparison import Setting
 
 @dataclass(slots=True)
 class Group:
-    """The nodes of one kind.
+    """The nodes of one ``NodeKind``, which all allow the same settings.
 
-    ``sample`` has the nodes to replay. It is ordered by a hash of their names, so that it is unbiased and
-    repeatable. ``active`` counts the nodes by the setting in effect. ``unserved`` are the resources that
-    numaplace could relay, but does not yet. ``vendors`` are the plugins that have to be redirected to
-    register with numaplace, or already are.
-
-    ``whole_gpus`` is true if the nodes have GPUs that packing keeps free, which excludes shares of cards.
-    ``ignores_sockets`` is true if a node needs ``preferClosestNUMANodes``, and has a strategy without it.
-    ``flat_bus`` is true if a node hides which NICs of a NUMA node are near a GPU. ``unsteered`` has the nodes
-    on which an operator has to act, because steering is off there for some pods or for all.
+    - ``now`` has the measures of each node as it is now.
+    - ``sample`` has the nodes whose pods are to be replayed in a simulation. It is ordered by a hash of the
+      nodes' names, so that the sample is unbiased and repeatable.
+    - ``active`` counts the nodes on which each setting is in effect.
+    - ``unserved`` are the resources of vendors' plugins whose devices numaplace could choose, but does not
+      yet.
+    - ``vendors`` are the plugins that have to be redirected to register with numaplace, or already are.
+    - ``whole_gpus`` is true if the nodes have several unshared GPUs, which packing can keep free for large
+      pods.
+    - ``ignores_sockets`` is true if a node has a strategy and needs ``preferClosestNUMANodes``, but that
+      setting is off.
+    - ``flat_bus`` is true if a node hides which NICs of a NUMA node are near a GPU.
+    - ``unsteered`` has the nodes on which an operator has to act, because steering (``core.steering``) is off
+      there for some or all pods.
     """
 
     kind: NodeKind
@@ -58,7 +63,8 @@ class Group:
 def has_choice(state: State, view: NodeView) -> bool:
     """Return whether placement can matter on this node.
 
-    With one NUMA node it only does for GPUs, for pairs of GPU and NIC, or if devices cannot be located.
+    It always can on a node with several NUMA nodes. With a single NUMA node, it can matter only if the node
+    has several unshared GPUs, if pods have both GPUs and NICs, or if the location of some devices is unknown.
     """
     return (
         len(view.topology.nodes) > 1
@@ -163,7 +169,10 @@ def _add_active(group: Group, state: State) -> None:
 
 
 def _ignores_sockets(kind: NodeKind, state: State, view: NodeView) -> bool:
-    """Return whether the daemon ignores the differing distances of the NUMA nodes that it chooses."""
+    """Return whether the node needs ``preferClosestNUMANodes``, but has it turned off.
+
+    The node needs it if numaplace chooses among NUMA nodes whose distances from each other differ.
+    """
     has_strategy = {state.strategy, *state.strategies.values()} != {Strategy.NONE}
     if kind.aligns or not has_strategy or state.prefers_closest is not False:
         return False

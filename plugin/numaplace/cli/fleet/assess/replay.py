@@ -1,4 +1,8 @@
-"""Replays the sampled nodes of a group within the time limit, and chooses the setting to advise."""
+"""Replays the sampled nodes of a group within the time limit, and chooses the setting to advise.
+
+To *replay* a node is to create its running pods again on an empty simulated node, once for each possible
+setting (``simulate.assessment``).
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,12 @@ class Redirection:
 
 @dataclass(frozen=True, slots=True)
 class Assessed:
-    """A group's replay; ``before`` is the real state of the ``replayed`` nodes."""
+    """The result of assessing one group of nodes.
+
+    ``replayed`` names the nodes that were replayed, and ``before`` has the measures of their real state.
+    ``results`` has the measures of the replay under each setting. ``advice`` is the recommended setting, if
+    there is one.
+    """
 
     group: Group
     replayed: tuple[str, ...]
@@ -50,7 +59,7 @@ class Assessed:
 
     @property
     def settled(self) -> bool:
-        """Whether there is nothing to change: no advice, or every node follows it."""
+        """Whether there is nothing to change, because there is no advice or every node already follows it."""
         return self.advice is None or (self.is_active(self.advice) and not self.group.ignores_sockets)
 
     def is_active(self, setting: Setting) -> bool:
@@ -60,7 +69,11 @@ class Assessed:
 
 
 class Pace:
-    """Limits the replays' time. It reports progress in lines, as ``kubectl exec`` has no terminal."""
+    """Limits the time that the replays take, and reports their progress.
+
+    It prints whole lines instead of a progress bar, because the command has no terminal under
+    ``kubectl exec``.
+    """
 
     def __init__(self, console: Console, clock: Callable[[], float] = time.monotonic) -> None:
         self._console = console

@@ -19,7 +19,11 @@ _FEWEST_OPEN_NODES = 2
 
 @dataclass(frozen=True, slots=True)
 class _Node:
-    """A node with both free and used GPUs. ``replicas`` has the GPUs of each pod, if all are replicas."""
+    """A node with both free and used GPUs.
+
+    If all pods with GPUs are replicas, ``replicas`` has the number of GPUs of each. Otherwise it is empty.
+    ``has_spread_replica`` is true if one of these pods is a replica without the node affinity ``pack``.
+    """
 
     name: str
     gpus: int
@@ -32,12 +36,13 @@ class _Node:
 class ReplicaNodes:
     """The nodes that have free GPUs, and whose used GPUs all belong to replicas.
 
-    The label ``pack`` alone does not move a running replica, so replicas with that label also count, as long
-    as a node could be freed. Shares of cards do not count, because they are not packed. Nor do claimed GPUs,
-    because ``fit`` makes no plans for claims.
+    A replica that already has the node affinity ``pack`` is not moved by it while it runs. So a node with
+    only such replicas counts too, provided that moving replicas could free some node. Shares of cards are
+    ignored, because they are not packed. GPUs from DRA claims are ignored too, because ``numaplace fit``
+    makes no plans for claims.
 
-    The text advises no change. A daemon knows neither selectors, taints, cordons nor spread constraints, so
-    only ``fit``, which reads them, can tell where a replica would go.
+    ``text`` only reports these nodes, and refers the user to ``fit``. A daemon does not know the selectors,
+    taints, cordons and spread constraints that decide where a replica would go, while ``fit`` reads them.
     """
 
     def __init__(self) -> None:
@@ -103,8 +108,8 @@ class ReplicaNodes:
 def _could_free_one(nodes: Sequence[_Node]) -> bool:
     """Return whether some node's replicas would fit on the *open* nodes, which stay in use anyway.
 
-    These are the nodes with pods other than replicas, and the nodes that are fuller than this one. This is an
-    estimate, which counts only GPUs.
+    A node is open if it has GPU pods other than replicas, or if it is fuller than the node that is to be
+    freed. The result is an estimate, which counts only GPUs.
     """
     free_on_open = [node.free for node in nodes if not node.replicas]
     for node in sorted((node for node in nodes if node.replicas), key=lambda node: node.free):
@@ -115,7 +120,11 @@ def _could_free_one(nodes: Sequence[_Node]) -> bool:
 
 
 def _fit(replicas: Sequence[int], free: Sequence[int]) -> bool:
-    """Return whether the replicas fit, each on the fullest node with room, plus one for a rollout's surge."""
+    """Return whether the replicas fit on nodes that have these numbers of ``free`` GPUs.
+
+    Each replica goes to the fullest node that can hold it. There must then be room for one more of the
+    largest replica, which a rolling update creates as its surge.
+    """
     left = sorted(free)
     for gpus in sorted(replicas, reverse=True):
         fullest = bisect_left(left, gpus)

@@ -55,8 +55,12 @@ def upgrade_lines(values: Mapping[str, Any], rollouts: Sequence[Rollout]) -> Ite
 
 
 def _cpu_request(rollouts: Sequence[Rollout]) -> int | None:
-    """Return the largest request that fits twice on each node; ``None`` to keep the present one."""
-    # A request above the limit is invalid, and one below it can change the pod's QoS class.
+    """Return the largest CPU request with which two daemon pods fit on each node, as a rollout needs.
+
+    Return ``None`` if the present request should be kept.
+    """
+    # Keep the request if the daemon has a CPU limit. A request above the limit would be invalid, and a
+    # request below it could change the pod's QoS class.
     if any(one.daemon.has_cpu_limit for one in rollouts):
         return None
     present = max(one.daemon.requests.get(CPU, 0) for one in rollouts)

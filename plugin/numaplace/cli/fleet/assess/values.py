@@ -15,9 +15,10 @@ from numaplace.simulate.simulator.comparison import Setting
 
 GOAL_OF = {strategy: goal for goal, strategy in GOALS.items()}
 MUTATING_POLICIES_FROM_MINOR = 36
-"""On older API servers, the gate also gives pods their affinity.
+"""The first minor version of Kubernetes in which the chart uses a MutatingAdmissionPolicy.
 
-The kubelet's version is enough to tell, because no kubelet is newer than its API server.
+Before that version, the binding gate also has to add the node affinity to new pods. Checking the kubelet's
+version is enough, because a kubelet is never newer than its API server.
 """
 WITHOUT_GATE = {"gate": {"enabled": False}}
 
@@ -36,7 +37,8 @@ def chart_values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
         values["config"] = {"nri": {"mode": "exclusive"}}
     if group.ignores_sockets:
         values.setdefault("config", {})["preferClosestNUMANodes"] = True
-    # In a mixed cluster, these values would end a redirection that already works.
+    # In a mixed cluster (see ``replay.Redirection``), these values turn the chart's redirection off. So set
+    # them only if some resource is not served yet, or they would end a redirection that already works.
     if group.vendors and (group.unserved or not redirection.mixed):
         values["relay"] = {"vendors": list(redirection.vendors)}
         if redirection.mixed:
@@ -61,9 +63,10 @@ def _all_need_nri(assessed: Sequence[Assessed]) -> bool:
 
 
 def common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
-    """Return the values of the advice that most nodes share; none if those nodes already follow it.
+    """Return the chart values for the advice that applies to the most nodes.
 
-    NRI changes the CPUs of every pod, so it is chosen only if all groups need it.
+    The result is empty if those nodes already follow the advice. NRI changes the CPUs of every pod, so an
+    advice with NRI is chosen only if all groups need NRI.
     """
     advised = [(one, one.advice) for one in assessed if one.advice]
     nodes = Counter(_release_wide(advice) for one, advice in advised for _ in one.group.names)
@@ -71,7 +74,8 @@ def common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
     allowed = [(needs_nri, strategy) for needs_nri, strategy in nodes if needs_nri == with_nri]
     chosen = max(allowed, key=lambda choice: nodes[choice], default=None)
     values: dict[str, Any] = {}
-    # A later group's ``config`` replaces an earlier one's, so the one with more keys comes last.
+    # Merging replaces the whole ``config`` of an earlier group. So the groups that also set
+    # ``preferClosestNUMANodes`` in it must come last.
     for one, advice in sorted(advised, key=lambda pair: pair[0].group.ignores_sockets):
         if _release_wide(advice) == chosen and not one.settled:
             values |= chart_values(one, advice)

@@ -14,7 +14,10 @@ from numaplace.core.state.claims import NO_CLAIMS
 
 
 class FleetAlignment:
-    """Implements the drain planner's ``Alignment``. It caches results instead of the large decoded nodes."""
+    """Implements ``core.scheduling.drain.slots.Alignment``.
+
+    It caches only its results, because the decoded nodes would take too much memory.
+    """
 
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
@@ -24,7 +27,8 @@ class FleetAlignment:
     def slots(self, node: str, request: Amounts) -> int:
         """Return how many pods with this request the node can align.
 
-        Free resources are counted by NUMA node, and the model of the kubelet confirms only the first pod.
+        The number is estimated from the free resources of each NUMA node. Only the first pod is also checked
+        with the model of the kubelet.
         """
         key = node, frozenset(request.items())
         if key not in self._slots:
@@ -36,7 +40,8 @@ class FleetAlignment:
         found = self._fleet.node(node)
         if found.state is None or found.view is None:
             return False
-        # An extended resource without a device plugin has no NUMA node. The scheduler's sums cover it.
+        # Leave out extended resources without a device plugin, because they have no NUMA node. The planner
+        # checks them as the scheduler does, by adding up the pods' requests.
         devices = found.view.snapshot.resources
         managed = {
             name: n for name, n in request.items() if name in devices or not is_extended_resource(name)

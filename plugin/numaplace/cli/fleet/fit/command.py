@@ -39,7 +39,12 @@ NOW, AFTER, NEVER, UNKNOWN = "now", "after", "no", "unknown"
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """One node's verdict. ``held`` has the resources of each pod to evict; ``caveats`` are clauses."""
+    """Whether one node can align the request.
+
+    ``room`` has the NUMA nodes that would hold the request, and the pods that must be evicted first. ``held``
+    has the resources of each of those pods. ``caveats`` are phrases for warnings. If no eviction helps,
+    ``cause`` may explain why the kubelet would reject the pod.
+    """
 
     name: str
     room: Room
@@ -95,7 +100,10 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 def parse_request(text: str) -> dict[ResourceName, int]:
-    """Return CPUs, bytes and devices of ``nvidia.com/gpu=4,cpu=32``; ``InputError`` if it is invalid."""
+    """Parse a request such as ``nvidia.com/gpu=4,cpu=32`` into numbers of CPUs, bytes and devices.
+
+    Raises ``InputError`` if the text is invalid.
+    """
     request: dict[ResourceName, int] = {}
     for part in filter(None, (part.strip() for part in text.split(","))):
         name, _, number = (word.strip() for word in part.partition("="))
@@ -130,7 +138,10 @@ def _is_short(name: str) -> bool:
 
 
 def _with_domains(request: dict[ResourceName, int], nodes: Iterable[FleetNode]) -> dict[ResourceName, int]:
-    """Replace each short name by the nodes' resource of that name; ``InputError`` unless it is unique."""
+    """Replace each short name, such as ``gpu``, with the full name of the nodes' matching resource.
+
+    Raises ``InputError`` unless exactly one resource matches.
+    """
     if not any(map(_is_short, request)):
         return request
     views = (node.view for node in nodes if node.view)
@@ -238,7 +249,7 @@ def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
 
 
 def caveat_lines(caveats: Iterable[tuple[str, str]]) -> list[str]:
-    """Return one sentence for each distinct clause of these (node, clause) pairs."""
+    """Return one sentence for each distinct caveat, naming its nodes. Each pair is a node and a caveat."""
     nodes: dict[str, set[str]] = {}
     for node, caveat in caveats:
         nodes.setdefault(caveat, set()).add(node)

@@ -20,15 +20,19 @@ from numaplace.core.scheduling.drain.demand import Demand, distinct_pods, matchi
 from numaplace.core.scheduling.drain.plan import Obstacle, Plan, Planner, Step
 
 DRAIN_TIMEOUT = "15m"
-"""Without a timeout, a disruption budget could keep the node cordoned forever."""
+"""The timeout of ``kubectl drain``. Without one, a disruption budget could keep the node cordoned forever."""
 MAX_PLANNED_PODS = 5
-"""Each different Pending pod needs a search of its own."""
+"""The most Pending pods for which a plan is tried. It is small because each pod needs a separate search."""
 _SHOWN_NAMES = 3
 
 
 @dataclass(frozen=True, slots=True)
 class Drain:
-    """A plan. ``notes`` are sentences, and ``kubectl`` is the beginning of each command."""
+    """A plan to free a node, with the commands that carry it out.
+
+    ``pending`` is the Pending pod for which the node is freed, if there is one. ``notes`` are sentences for
+    the user. ``kubectl`` has the words with which each command begins.
+    """
 
     plan: Plan
     pending: ClusterPod | None
@@ -79,7 +83,11 @@ class Drain:
 
 @dataclass(frozen=True, slots=True)
 class NoDrain:
-    """Why there is no plan. ``problem`` is a clause."""
+    """The reason why there is no plan.
+
+    ``problem`` gives that reason as a phrase for a message. ``obstacles`` say why individual nodes cannot be
+    freed.
+    """
 
     problem: str
     obstacles: Sequence[Obstacle] = ()
@@ -106,10 +114,13 @@ class NoDrain:
 def plan_drain(
     fleet: Fleet, listing: Listing, *, request: Amounts, in_the_way: Mapping[str, Collection[PodKey]]
 ) -> Drain | NoDrain | None:
-    """Plan how to free a node. ``in_the_way`` has each node's pods that block the aligned request.
+    """Plan how to free a node for the request.
 
-    The plan is for the first matching Pending pod that needs a plan and for which one exists. Return ``None``
-    if no pod needs one.
+    ``in_the_way`` has, for each node, the pods that must be evicted before the node can align the request.
+
+    Several Pending pods may match the request. Those that already have room on some node are skipped, and the
+    result is ``None`` if that leaves no pod. The others are tried in order, and the first plan that is found
+    is returned.
     """
     if not in_the_way:
         return NoDrain("no eviction is known to help")
@@ -140,9 +151,10 @@ def plan_drain(
 
 
 def _demands(cluster: Cluster, request: Amounts, *, nodes: Collection[str]) -> Iterator[Demand]:
-    """Yield a demand for each distinct Pending pod with this request.
+    """Yield a ``Demand`` for each distinct Pending pod that has this request.
 
-    Pods that cannot run on any of ``nodes`` are used only if there is no other.
+    Pods that cannot run on any of ``nodes`` are skipped, unless that would skip all pods. If no Pending pod
+    matches, yield one demand for the request alone.
     """
     pods = list(distinct_pods(matching_pods(cluster, request)))
     if not pods:
