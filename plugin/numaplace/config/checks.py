@@ -152,7 +152,8 @@ def _relay_directory(config: Config, top: Section) -> Iterator[str]:
 def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]:
     """Yield the warnings about a valid configuration.
 
-    ``written`` means that a file with settings was read. A lack of resources is then taken to be intended.
+    ``written`` is true if a file with settings was read. In that case a configuration without resources is
+    taken to be intended, and gets no warning.
     """
     if not config.serves and config.nri.mode is NriMode.OFF and not written:
         yield f"{top.where}: {NO_RESOURCES}"
@@ -196,7 +197,7 @@ def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]
 
 
 def _without_effect(config: Config, top: Section) -> Iterator[str]:
-    """Yield the settings that differ from their default although another setting disables them."""
+    """Yield a warning for each setting that differs from its default although another setting disables it."""
     exclusive, steering = config.nri.mode is NriMode.EXCLUSIVE, config.steering
     guessing = ["steering.requests", "steering.trustRequests"]
     tuning = ["steering.kubeletVersions", "steering.headroom", "steering.backoff"]
@@ -268,7 +269,7 @@ def _pairs_without_effect(config: Config, top: Section) -> Iterator[str]:
 
 
 def _requests_without_effect(config: Config, top: Section) -> Iterator[str]:
-    """Warn of each request in ``steering.requests`` that has none of numaplace's resources."""
+    """Warn of each request in ``steering.requests`` that names no resource that numaplace serves."""
     ours = {resource.name for resource in config.resources}
     for number, request in enumerate(config.steering.requests):
         wanted = [name for name, amount in request.items() if amount]

@@ -18,9 +18,10 @@ from numaplace.config.yamlfile.readers import Reader
 class Field:
     """One key of a record. ``name`` is the attribute, and ``key`` its spelling in the file.
 
-    A *leaf* has a ``reader`` that parses its value. Otherwise ``section`` is the type of a nested record, and
-    ``repeated`` means that the key holds a list of them. ``lone`` means that a list with one item may be
-    written as just that item, which is allowed for every optional list.
+    A *leaf* is a key with a ``reader``, which parses its value. Any other key holds a nested record, whose
+    type is ``section``. If ``repeated`` is true, the key holds a list of such records. If ``lone`` is true as
+    well, the user may write a single record in place of a list with one item. Every optional list allows
+    that.
     """
 
     name: str

@@ -1,7 +1,7 @@
-"""Readers for the settings with a structured value: weights, CPU manager options and steering's requests.
+"""Readers for the structured settings: weights, CPU manager options and ``steering.requests``.
 
 A reader is attached to a field of ``config.schema`` with ``Annotated``, and parses that field's whole value.
-If it is ``scalar``, the setting also gets a flag and an environment variable.
+If the reader's attribute ``scalar`` is true, the setting also gets a flag and an environment variable.
 """
 
 from __future__ import annotations

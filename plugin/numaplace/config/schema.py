@@ -74,7 +74,8 @@ class NumaFrom(StrEnum):
 class SteeringMode(StrEnum):
     """Whether numaplace withholds devices' topology to steer the kubelet's Topology Manager.
 
-    ``auto`` steers only where that can do no harm. ``always`` also steers if pods request different amounts.
+    With ``auto``, numaplace steers only where steering can do no harm. With ``always``, it also steers if
+    pods request different amounts. See docs/steering.md.
     """
 
     OFF = "off"
@@ -85,8 +86,8 @@ class SteeringMode(StrEnum):
 class NriMode(StrEnum):
     """What numaplace does as a plugin of the container runtime.
 
-    ``follow``: containers run on the CPUs of the NUMA nodes of their devices. ``exclusive``: numaplace is the
-    node's CPU manager.
+    With ``follow``, numaplace pins each container to the CPUs of its devices' NUMA nodes. With ``exclusive``,
+    numaplace acts as the node's CPU manager.
     """
 
     OFF = "off"
@@ -105,8 +106,8 @@ class ClusterMode(StrEnum):
 class PublishedPolicy(StrEnum):
     """Which Topology Manager policy the NodeResourceTopology object reports.
 
-    ``kubelet`` is the kubelet's own. ``effective`` also accounts for the alignment that results from
-    numaplace's choice of devices.
+    With ``kubelet``, the object reports the policy that the kubelet is configured with. With ``effective``,
+    the reported policy also accounts for the alignment that results from numaplace's choice of devices.
     """
 
     KUBELET = "kubelet"
@@ -129,7 +130,10 @@ _SOCKET_DIRECTORY: Kind[Path | None] = path(longest_bytes=MAX_SOCKET_PATH_BYTES 
 
 
 class SriovConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Selects the VFs of a resource. A VF must match every given selector, by any one of its items."""
+    """Selects the VFs of a resource.
+
+    A VF must match every selector that is given. If a selector is a list, the VF must match one of its items.
+    """
 
     pf_names: Annotated[
         tuple[PfSelector, ...],
@@ -465,8 +469,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     def strategies(self) -> frozenset[Strategy]:
         """The strategies in use.
 
-        Each resource contributes its own or the top-level one. The top-level one also applies to resources
-        that are not listed, and to pods that the gate announces.
+        Each listed resource uses its own strategy, or the top-level strategy if it has none. The top-level
+        strategy also applies to resources that are not listed, and to pods that the gate announces.
         """
         found = {self.strategy if one.strategy is None else one.strategy for one in self.resources}
         top_counts = not found or self.relay.accept or self.relay.attach or self.gate.service_account

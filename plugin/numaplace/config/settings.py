@@ -17,9 +17,10 @@ ENV_PREFIX = "NUMAPLACE_"
 CONFIG_FILE_ENV = "NUMAPLACE_CONFIG"
 
 DEPRECATED_FLAGS = {"--follow-cp-us": "followCPUs"}
-"""Old spellings of flags, each with its key. They also give the old names of environment variables.
+"""Maps the old spelling of a flag to its setting's key.
 
-If both spellings are used, the current one wins.
+The old name of the environment variable is derived from the old flag. If both spellings are used, the current
+spelling wins.
 """
 
 # An abbreviation in the plural, such as CPUs, is one word.
@@ -79,8 +80,8 @@ def setting_names() -> tuple[str, ...]:
 def overlay(top: Section, *, env: Mapping[str, str], flags: Mapping[str, str | None]) -> Section:
     """Return the file's YAML nodes, overridden by the environment, and then by the flags.
 
-    The keys of ``flags`` are key paths, except that a deprecated flag is its own key. ``None`` means that the
-    flag was not given.
+    The keys of ``flags`` are key paths, such as ``kubelet.configFile``. A deprecated flag appears under its
+    own spelling instead, such as ``--follow-cp-us``. The value ``None`` means that the flag was not given.
     """
     scalars = [setting for setting in settings() if setting.flag]
     sources = (

@@ -82,10 +82,11 @@ class Converted:
 def resource_list_of(top: Section, *, key: str = "") -> Section:
     """Return the mapping that has ``resourceList``.
 
-    That may be the file itself, or the text under ``key`` in a ConfigMap, which may in turn be an item of a
-    List. Any other object is searched for it. For example, NVIDIA's NicClusterPolicy has it in the text of
-    ``spec.sriovDevicePlugin.config``. Raises ``ConfigError`` if there is none, or if there are several
-    different ones.
+    The mapping may be the file itself, or the text under ``key`` in a ConfigMap. The ConfigMap may be an item
+    of a List. Any other Kubernetes object is searched for the mapping. For example, NVIDIA's NicClusterPolicy
+    has it in the text of ``spec.sriovDevicePlugin.config``.
+
+    Raises ``ConfigError`` if the file has no such mapping, or several that differ.
     """
     top = _with_known_spelling(_item_with_configuration(top), (RESOURCE_LIST,))
     if RESOURCE_LIST not in top.entries and (found := _nested_configuration(top, key)):
@@ -201,7 +202,10 @@ def _configuration_key(data: Section, key: str) -> str:
 
 
 def _resource(keys: Keys, prefix: str) -> ResourceConfig | None:
-    """Convert one entry. If that would change its devices, add problems and return ``None``."""
+    """Convert one entry of ``resourceList``.
+
+    If the converted entry would select other devices than the plugin does, add problems and return ``None``.
+    """
     entry = _with_known_spelling(keys.section, (*_KEYS, *_SELECTORS))
     keys = Keys(entry, keys.key, keys.problems)
     before = keys.problems.total

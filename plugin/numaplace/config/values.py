@@ -120,8 +120,8 @@ def _with_fit_labels(config: Section) -> Section:
 def _with_gate(config: Section, settings: dict[str, Node]) -> Section:
     """Add the chart's settings for the gate, as the template ``numaplace.gate.config`` does.
 
-    The chart's service account always wins. Its ``marker`` applies only if the configuration does not set
-    one.
+    The chart's service account always overrides the one in the configuration. The chart's ``marker`` applies
+    only if the configuration does not set ``gate.marker``.
     """
     own = config.entries.get("gate")
     if isinstance(own, Section) and not is_null(own.entries.get("marker")):

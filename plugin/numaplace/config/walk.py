@@ -17,7 +17,10 @@ from numaplace.config.yamlfile.keys import Keys
 R = TypeVar("R", bound=msgspec.Struct)
 
 MAX_SECTIONS = 256
-"""The longest list of sections. It matters for ``resources``, where each entry gets a server and tasks."""
+"""The maximum length of a list of sections.
+
+The limit matters for ``resources``, because the daemon starts a server and tasks for each entry.
+"""
 
 
 def build(record: type[R], keys: Keys) -> R | None:
@@ -32,7 +35,10 @@ def build(record: type[R], keys: Keys) -> R | None:
 
 
 def read_fields(fields: Iterable[Field], keys: Keys) -> dict[str, Any]:
-    """Return the given values by attribute name. They are unusable if problems were added."""
+    """Return the values of the keys that are set, by attribute name.
+
+    The result must not be used if this call has added to ``keys.problems``.
+    """
     values: dict[str, Any] = {}
     for field in fields:
         if field.reader is not None:

@@ -21,9 +21,11 @@ class Keys:
     Read each expected key with ``take`` or a method that is built on it, and then call
     ``reject_unknown_keys`` to report the other keys. A key without a value counts as not set.
 
-    ``known`` are the keys that an error message lists as allowed, and ``done`` are those that need no error.
-    ``written_as`` is used for the files of other programs. It maps numaplace's keys to that program's, so
-    that messages show the keys that the user wrote.
+    ``known`` holds the keys that an error message lists as allowed. ``done`` holds the keys that were read or
+    deliberately ignored, so they are not reported as unknown.
+
+    ``written_as`` is used for the files of other programs. It maps numaplace's keys to that program's keys,
+    so that messages show the keys that the user wrote.
     """
 
     section: Section

@@ -1,7 +1,7 @@
 """The kinds of value that a setting can have, each with its parser and its formatter.
 
-Every source provides text, even the file (see ``document``). So a flag, an environment variable and the file
-accept the same spellings.
+A parser always receives text, even if the value comes from the YAML file (see the module ``document``). So a
+flag, an environment variable and the file accept the same spellings.
 """
 
 from __future__ import annotations

@@ -26,7 +26,10 @@ class TooLargeError(yaml.YAMLError):
 
 
 def check_size(text: str | bytes, *, loader: Any, max_entries: int = MAX_ENTRIES) -> None:
-    """Raise ``TooLargeError``, or another ``YAMLError``, without building the document in memory."""
+    """Raise ``TooLargeError`` if the text exceeds a limit, or another ``YAMLError`` if it is not YAML.
+
+    The check reads only the parser's events, so it does not build the document in memory.
+    """
     of_anchor: dict[str, int] = {}
     opened: list[tuple[str | None, int]] = []
     entries = 0
