@@ -9,9 +9,10 @@ from numaplace.core.model.pod import Container, Pod
 
 
 def amounts_of(pod: Pod, container: Container | None) -> dict[ResourceName, int]:
-    """Return the devices, exclusive CPUs and bytes of a container, or the most that the pod needs at once.
+    """Return the devices, exclusive CPUs and bytes of memory that a container requests.
 
-    CPUs, memory and hugepages count as under the static policies. Amounts of 0 are left out.
+    If ``container`` is ``None``, return the most that the whole pod needs at one time. CPUs, memory and
+    hugepages are counted as under the managers' static policies. Amounts of 0 are left out.
     """
     limits = pod.effective_limits if container is None else container.limits
     amounts = {name: amount for name, amount in limits.items() if is_device(name)}
@@ -22,5 +23,5 @@ def amounts_of(pod: Pod, container: Container | None) -> dict[ResourceName, int]
 
 
 def is_device(resource: ResourceName) -> bool:
-    """Return whether it is an extended resource (``domain/name``) or a DRA driver (a domain alone)."""
+    """Return whether the name is an extended resource (``domain/name``) or a DRA driver (a domain alone)."""
     return "/" in resource or "." in resource

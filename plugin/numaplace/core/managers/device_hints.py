@@ -24,10 +24,11 @@ from numaplace.core.topology_manager.score import utilization_score
 
 @dataclass(frozen=True, slots=True)
 class HintRequest:
-    """A number of devices of one resource, and which may be allocated.
+    """A request for ``size`` devices of one resource, and the state of that resource's devices.
 
-    ``available`` are free and healthy, ``reusable`` those of the pod's earlier init containers, ``in_use``
-    all that some container holds. A device in ``reusable`` that has no topology does not count.
+    ``available`` are the devices that are free and healthy. ``reusable`` are the devices of the pod's earlier
+    init containers; a reusable device without topology does not count. ``in_use`` are all devices that some
+    container holds.
     """
 
     size: int

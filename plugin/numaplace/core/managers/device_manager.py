@@ -200,7 +200,7 @@ class DeviceManager:
         return chosen
 
     def _update_reusable(self, request: ContainerRequest) -> None:
-        """Init containers leave their devices to later containers; all others keep theirs."""
+        """Mark the devices of an init container as reusable, and those of any other container as not."""
         for resource, nodes in self.held(request.pod, request.name).items():
             reusable = self._reusable.setdefault(resource, set())
             if request.kind is ContainerKind.INIT:

@@ -44,11 +44,13 @@ class AllocationFailure(StrEnum):
 class AllocationRequest:
     """One resource of one container, and what the device manager knows about the resource.
 
-    ``devices`` is the last ListAndWatch message, None if none ever came. ``in_use`` are the devices that
-    some container holds. ``held`` are those that this container already has, None if it has no entry.
-    ``reusable`` are those of the pod's earlier init containers. ``affinity`` is the Topology Manager's mask
-    for the container, None without a hint. ``already_running`` says that the kubelet has just started and
-    found the container running.
+    - ``devices`` is the last ListAndWatch message, or ``None`` if none has ever arrived.
+    - ``in_use`` are the devices that any container holds.
+    - ``held`` are the devices that this container already has, or ``None`` if the device manager has no entry
+      for it.
+    - ``reusable`` are the devices of the pod's earlier init containers.
+    - ``affinity`` is the Topology Manager's mask for the container, or ``None`` if there is no hint.
+    - ``already_running`` is true if the kubelet has just started and found the container running.
     """
 
     resource: ResourceName
@@ -88,12 +90,12 @@ def filter_by_affinity(
 ) -> Alignment:
     """Split ``available`` by the mask; a device with several nodes is aligned if any of them is in the mask.
 
-    Node -1 is no topology. The mask counts only if some device of the resource, free or not, healthy or not,
-    has topology.
+    The NUMA node -1 means that a device has no topology. The mask is ignored unless at least one device of
+    the resource has topology. That device need not be free or healthy.
     """
     if affinity is None or not any(device.nodes for device in devices.values()):
         return Alignment(aligned=NO_DEVICES, unaligned=NO_DEVICES, no_affinity=frozenset(available))
-    # Hundreds of devices share a few sets of NUMA nodes.
+    # Check each distinct set of NUMA nodes only once, because hundreds of devices share a few such sets.
     known = {nodes for nodes in {devices[one].nodes for one in available} if any(node >= 0 for node in nodes)}
     touching = {nodes for nodes in known if _touches(nodes, affinity)}
     with_topology = frozenset(one for one in available if devices[one].nodes in known)
@@ -106,7 +108,8 @@ def filter_by_affinity(
 
 
 def _touches(nodes: tuple[int, ...], affinity: int) -> bool:
-    # Not ``device.mask``: a plugin may publish ids above 63, which the kubelet accepts.
+    # This does not use ``device.mask``, which rejects NUMA node ids above 63. A plugin may publish such ids,
+    # and the kubelet accepts them.
     return any(node >= 0 and affinity >> node & 1 for node in nodes)
 
 
@@ -155,8 +158,8 @@ def devices_to_allocate(
 
     At most one call is yielded. The response is ``container_responses[0]``, or None if the plugin does not
     offer GetPreferredAllocation or sent no container response. Ids that the call did not list as available
-    are ignored. Surplus ids are dropped in ``pick`` order, and missing ones are filled up. An empty result
-    means that the kubelet does not call Allocate.
+    are ignored. If the response has too many ids, the first in ``pick`` order are used. If it has too few,
+    other free devices are added. An empty result means that the kubelet does not call Allocate.
 
     Raises ``AllocationError`` with a reason of ``AllocationFailure``. If the plugin fails, close the
     generator. ``DeviceManager`` then keeps ``PreferredCall.must_include`` marked as in use.

@@ -171,7 +171,8 @@ class Kubelet:
     def admit(self, pod: Pod) -> Outcome:
         """Admit a pod.
 
-        A rejected pod leaves no state. ``start`` an admitted pod before admitting the next.
+        A rejected pod leaves no state behind. If the pod is admitted, call ``start`` for it before you admit
+        the next pod.
         """
         self.devices.active.add(pod.uid)
         outcome = admit(

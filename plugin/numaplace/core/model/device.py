@@ -40,8 +40,9 @@ class Mount:
 class ContainerEdits:
     """The changes that one device makes to a container.
 
-    ``env`` values of several devices are joined with commas, in the order of the devices;
-    ``env_json`` values are merged into one JSON object per variable; the rest is united without duplicates.
+    If several devices set the same variable in ``env``, their values are joined with commas, in the order of
+    the devices. Their values in ``env_json`` are merged into one JSON object per variable. For the other
+    fields, the container gets the union of all devices' entries, without duplicates.
     """
 
     env: Mapping[str, str] = field(default_factory=dict)
@@ -98,6 +99,9 @@ class Device:
       or if it is not known.
     - ``manages_switches`` is true for a device that looks like a NIC, but only connects to the machine's
       NVSwitches.
+
+    ``Unit`` in ``core.model.names`` says what hardware a container gets with one device, such as a whole card
+    or a time slice. An id is *invented* if it does not come from a real plugin, as in a simulation.
     """
 
     id: DeviceId
@@ -119,7 +123,7 @@ class Device:
 
 
 _mask_of = lru_cache(maxsize=256)(mask_of)
-"""Hundreds of devices share a few sets of nodes."""
+"""A cached ``mask_of``, because hundreds of devices share a few sets of NUMA nodes."""
 
 
 class DeviceTable(dict[DeviceId, Device]):

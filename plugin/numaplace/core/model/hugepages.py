@@ -1,8 +1,8 @@
 """Hugepages that only some NUMA nodes have, of which ``doctor`` and ``simulate`` warn.
 
-The kubelet alone fills the lowest NUMA node first, which hides that another has no hugepages. A strategy also
-uses that other NUMA node, because only a memory manager considers hugepages. DPDK then fails to allocate its
-memory beside its VF.
+Without numaplace, the kubelet fills the lowest NUMA node first, so users may not notice that another NUMA
+node has no hugepages. numaplace's strategy also places pods on that other NUMA node, because only a memory
+manager considers hugepages. DPDK then fails to allocate its memory on the NUMA node of its VF.
 """
 
 from __future__ import annotations

@@ -24,7 +24,8 @@ def name_rules() -> tuple[tuple[str, DeviceKind], ...]:
         # Networks are often named after the GPUs that use them, as in mellanox.com/gpu_rdma.
         (f"(?i){_WORD_START}({_NETWORKS}|ib[ps]?|cx|connectx|mellanox)([^a-z]|$)|/vf[0-9]*$", DeviceKind.NIC),
         (f"(?i){gpus}", DeviceKind.GPU),
-        # GPUs have VFs too. These match the start of a word, as in rdmashared, but not ibm.com.
+        # This rule comes after the rule for GPUs, because GPUs have VFs too. Its patterns need only match the
+        # start of a word, as in rdmashared, but they must not match ibm.com.
         (f"(?i){_WORD_START}({_NETWORKS}|ib[^m]|vf|sriov|hostdev)", DeviceKind.NIC),
     )
 

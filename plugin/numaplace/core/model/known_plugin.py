@@ -18,7 +18,7 @@ class Choice(StrEnum):
     LINKS = "links"
     """It takes the best-linked GPUs. Ties go to those that come first in the list of available devices."""
     ADDRESSES = "addresses"
-    """It takes the nearest GPUs, and the lowest PCI addresses among equal ones."""
+    """It takes the GPUs that are nearest to each other. Ties go to the lowest PCI addresses."""
     CARDS = "cards"
     """It takes the first available shares that are on different cards."""
     OWN = "own"
@@ -26,11 +26,14 @@ class Choice(StrEnum):
 
 
 class IdFormat(NamedTuple):
-    """A format of device ids. ``pattern`` matches the whole id, and its group, if any, names the card.
+    """A format of device ids.
 
-    ``sysfs_class`` is the directory of ``/sys/class`` in which the card's name links to its PCI function. Ids
-    that contain a PCI address need none. ``may_have_bridges`` says that ``core.placement.bridges`` can learn
-    the NVLink bridges of such devices by calling the plugin.
+    ``pattern`` matches the whole id. If the pattern has a capture group, that group is the name of the card.
+    ``sysfs_class`` is the directory under ``/sys/class`` that has a link from the card's name to its PCI
+    function. It is not needed for ids that contain a PCI address.
+
+    ``may_have_bridges`` says that ``core.placement.bridges`` can learn the NVLink bridges of such devices by
+    calling the plugin.
     """
 
     pattern: str
@@ -40,11 +43,12 @@ class IdFormat(NamedTuple):
 
 
 class Redirection(NamedTuple):
-    """How the chart makes a plugin register with the relay. ``name`` is its value in ``relay.vendors``.
+    """How the chart makes a plugin register with numaplace's relay instead of the kubelet.
 
-    ``accept`` are the patterns of the plugin's usual resources. The plugin's pods have one of the
-    ``pod_labels``, each a ``key=value`` or a bare key. ``by_hand`` tells the user how to redirect the plugin
-    in a cluster without admission policies; ``doctor.vendors`` fills in its placeholders.
+    ``name`` is the value that selects the plugin in the chart's ``relay.vendors``. ``accept`` has the name
+    patterns of the plugin's usual resources. The plugin's pods have one of the ``pod_labels``, each of which
+    is a ``key=value`` or a bare key. ``by_hand`` tells the user how to redirect the plugin in a cluster
+    without admission policies; ``doctor.vendors`` fills in its placeholders.
     """
 
     name: str
@@ -52,7 +56,10 @@ class Redirection(NamedTuple):
     pod_labels: tuple[str, ...]
     by_hand: str
     needs_policy: bool = False
-    """Its operator undoes changes of the DaemonSet, so only a MutatingAdmissionPolicy redirects it."""
+    """Whether only a MutatingAdmissionPolicy can redirect the plugin.
+
+    That is the case if the plugin's operator undoes changes to the DaemonSet.
+    """
 
 
 class KnownPlugin(NamedTuple):
@@ -63,7 +70,10 @@ class KnownPlugin(NamedTuple):
     maker: str
     """Its name within a list of vendors."""
     resources: str
-    """The pattern of the resources that it can serve. Other plugins are built on the same libraries."""
+    """The pattern of the resource names that it can serve.
+
+    Other vendors' plugins are built on the same libraries, so a socket's name alone does not identify it.
+    """
     socket: str = ""
     """The pattern of its socket's name for the resource ``{prefix}/{name}``.
 
@@ -76,7 +86,7 @@ class KnownPlugin(NamedTuple):
     gpu_names: str = ""
     """A regular expression, also valid in CEL, for further names that probably stand for its GPUs."""
     tickets: str = ""
-    """The pattern of those of its resources whose devices each give access to all cards (``Unit.TICKET``)."""
+    """The pattern of its resources in which any one device gives access to all cards (``Unit.TICKET``)."""
     ids: tuple[IdFormat, ...] = ()
     has_iommu_group_ids: bool = False
     choice: Choice = Choice.NONE
@@ -85,13 +95,20 @@ class KnownPlugin(NamedTuple):
     can_be_handed_back: bool = False
     """Whether numaplace can safely return the resource to this plugin after attaching (``core.attaching``).
 
-    That needs a plugin whose source shows that it keeps working with a second ListAndWatch stream. Each new
-    stream starts with the current list, each change reaches at least one stream as a whole list, and the
-    plugin stops cleanly. Its socket also keeps its name across restarts, and it responds to
-    GetPreferredAllocation even if its options do not offer that call.
+    That is safe only if the plugin's source code shows that it keeps working with a second ListAndWatch
+    stream. All of the following must hold:
+
+    - Each new stream starts with the current device list.
+    - Each change is sent as a whole list on at least one stream.
+    - The plugin stops cleanly.
+    - Its socket keeps its name across restarts.
+    - It responds to GetPreferredAllocation even if its options do not offer that call.
     """
     races_on_streams: bool = False
-    """Devices that fail together are sent on different streams, so the kubelet may keep some of them."""
+    """Whether it reports devices that fail together on different ListAndWatch streams.
+
+    The kubelet may then apply the lists in the wrong order, and keep some failed devices as healthy.
+    """
     redirection: Redirection | None = None
 
     @property

@@ -1,8 +1,9 @@
 """The groups of GPUs that communicate faster among themselves than their NUMA nodes explain.
 
-A *group* shares an NVLink bridge, an XGMI hive, a PCIe switch, a root port or a host bridge. Groups nest, so
-they form *tiers*, from the narrowest to the widest. Each tier has every GPU once, if need be in a group of
-its own. For example, these eight GPUs are bridged in pairs, and four of them share a switch:
+A *group* is a set of GPUs that share an NVLink bridge, an XGMI hive, a PCIe switch, a root port or a host
+bridge. Groups nest, so they form *tiers*, from the narrowest to the widest. Every GPU appears exactly once in
+each tier; a GPU that shares no group there forms a group of its own. For example, these eight GPUs are
+bridged in pairs, and four of them share a switch:
 
     tier 0    a b | c d | e f | g h
     tier 1    a b   c d | e f | g h
@@ -30,10 +31,11 @@ class Links:
     cross_numa_nodes: bool = False
 
     def limit(self, free: Ids) -> int:
-        """Return the largest request up to which ``free`` offers GPUs as well linked as an idle machine does.
+        """Return the largest request that gets as good links from ``free`` as on an idle machine.
 
-        In the module's example, tier 0 gives 1 for ``a c e``, which has no pair. It gives 3 for ``a b c e``,
-        because these four GPUs are not two pairs.
+        Take tier 0 of the module's example. If ``a c e`` are free, the limit is 1, because no two of them are
+        a pair. If ``a b c e`` are free, the limit is 3, because a request for four GPUs would not get two
+        pairs.
         """
         return min((_limit(tier, free) for tier in self.tiers), default=len(free))
 
@@ -79,7 +81,11 @@ def links_of(groups: Iterable[Ids], *, numa_nodes: Collection[Ids]) -> Links:
 
 
 def _tiers(smallest_first: Sequence[Ids]) -> Iterator[list[Ids]]:
-    """Yield the narrowest groups, and repeat without those that lie within a wider one."""
+    """Yield the tiers, from the narrowest to the widest.
+
+    A tier consists of the narrowest groups that do not overlap. To find the next tier, those of its groups
+    that lie within a wider group are dropped.
+    """
     tier: list[Ids] = []
     for group in smallest_first:
         if all(map(group.isdisjoint, tier)):
@@ -92,8 +98,9 @@ def _tiers(smallest_first: Sequence[Ids]) -> Iterator[list[Ids]]:
 def _limit(tier: Tier, free: Ids) -> int:
     """Return ``Links.limit`` for one tier.
 
-    It adds up the groups' free GPUs, in descending order. It stops after the first count that is below the
-    count of the same rank on an idle machine.
+    The groups are sorted by their number of free GPUs, in descending order, and compared one by one with the
+    sorted groups of an idle machine. The free GPUs are added up until a group has fewer than its idle
+    counterpart. That group is the last one that is added.
     """
     now = sorted((len(group & free) for group in tier), reverse=True)
     idle = sorted(map(len, tier), reverse=True)

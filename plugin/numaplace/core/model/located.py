@@ -1,11 +1,13 @@
-"""The one classification of each resource: its kind, its plugin, and its devices' positions, cards and links.
+"""Classifies each resource: its kind, its plugin, and the positions, cards and links of its devices.
 
-``locate`` computes it when a resource's devices change. Placement, steering, labels, variables, ``doctor``
-and the simulator read the result, and have no rules of their own about names or ids.
+``locate`` computes the classification when a resource's devices change. Placement, steering, labels,
+variables, ``doctor`` and the simulator all read the result, and have no rules of their own about names or
+ids.
 
-For example, ``example.com/gpu_net`` registers with PCI addresses as ids. At first there is only its name, so
-it is guessed to be GPUs. Milliseconds later, the daemon has read their PCI class (``adapters.host.classify``)
-and knows that they are NICs. A guess may break a tie, but must not be published as a fact.
+For example, ``example.com/gpu_net`` registers with PCI addresses as ids. At first only the resource's name is
+known, so its devices are guessed to be GPUs. Milliseconds later, the daemon has read their PCI class
+(``adapters.host.classify``) and knows that they are NICs. A guess may break a tie, but must not be published
+as a fact.
 
 A *bridge* is a set of GPUs that NVLink connects directly.
 """
@@ -58,10 +60,11 @@ _UNKNOWN = Port(NOWHERE, "", 0)
 
 @dataclass(frozen=True)
 class Located:
-    """The classified devices of one resource. A decision reads its few ``ports``, not hundreds of VFs.
+    """The classified devices of one resource.
 
-    ``ports`` are sorted by their devices' ids. ``sites`` has each device's position in the PCI tree, and
-    ``port_of`` the name of its port. Both omit devices without a PCI path.
+    ``ports`` groups the devices by ``Port``, so that a decision compares a few ports instead of hundreds of
+    VFs. The ports are sorted by their devices' ids. ``sites`` has each device's position in the PCI tree, and
+    ``port_of`` has the name of each device's port. Both omit devices without a PCI path.
     """
 
     kind: DeviceKind
@@ -69,9 +72,9 @@ class Located:
     sites: Mapping[DeviceId, Site]
     port_of: Mapping[DeviceId, str]
     is_kind_known: bool = False
-    """Whether the device source, the PCI class or the plugin shows ``kind``.
+    """Whether ``kind`` is known from the device source, the PCI class or the plugin.
 
-    If not, it is a guess by name.
+    Otherwise it is guessed from the resource's name.
     """
     plugin: KnownPlugin | None = None
     """The vendor's plugin that serves the resource, or would serve it without numaplace."""
@@ -113,7 +116,11 @@ class Located:
 
     @cached_property
     def direct_links(self) -> tuple[Ids, ...]:
-        """The bridges or hives of whole GPUs. One hive of all GPUs favors no set, like an NVSwitch."""
+        """The NVLink bridges or XGMI hives that link whole GPUs.
+
+        A single hive that holds all GPUs is ignored. Like an NVSwitch, it links all sets of GPUs equally
+        well.
+        """
         if len(self.hives) > 1 and self.sharing.unit is Unit.WHOLE:
             return self.hives
         return self.bridges.sets
@@ -126,7 +133,8 @@ class Located:
         direct = links_of(self.direct_links, numa_nodes=self.by_mask.values())
         if direct.tiers:
             return direct
-        # By NUMA node, because a virtual machine may show one host bridge for all of them.
+        # The key includes the NUMA nodes, because a virtual machine may show one host bridge for all NUMA
+        # nodes.
         below: dict[tuple[Level, str, int], set[DeviceId]] = defaultdict(set)
         for gpu, site in self.sites.items():
             for level in (Level.PIX, Level.PXB, Level.PHB):
@@ -240,7 +248,7 @@ def _plugin_of(
 ) -> KnownPlugin | None:
     """Identify the plugin by its ids, else by its socket, else by a name that its vendor has defined.
 
-    The ids come first, because HAMi's plugin takes both the socket and the name of NVIDIA's.
+    The ids come first, because HAMi's plugin uses the same socket name and resource name as NVIDIA's plugin.
     """
     for known in known_ids([device.id for device in devices[:1]]).values():
         if known.plugin.may_serve(resource):

@@ -12,7 +12,7 @@ from numaplace.util.errors import InputError
 
 MAX_NODE = 63
 MAX_ENUMERATED_NODES = 16
-"""65,535 masks take about a second for each pod."""
+"""The limit for ``masks_by_width``. 16 NUMA nodes give 65,535 masks, which take about a second per pod."""
 
 
 def mask_of(nodes: Iterable[int]) -> int:
@@ -50,7 +50,10 @@ def is_subset(inner: int, outer: int) -> bool:
 
 
 def is_narrower(a: int, b: int) -> bool:
-    """Return whether ``a`` has fewer nodes, or as many and more of the low ids (bitmask.IsNarrowerThan)."""
+    """Return whether ``a`` is narrower than ``b`` (bitmask.IsNarrowerThan).
+
+    The mask with fewer NUMA nodes is narrower. Of two equally wide masks, the smaller number is narrower.
+    """
     if width(a) == width(b):
         return a < b
     return width(a) < width(b)

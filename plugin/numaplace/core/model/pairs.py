@@ -28,8 +28,8 @@ class StatedPair:
 class Closeness:
     """The setting ``closeness``.
 
-    ``stated`` are the configured pairs. ``None`` pairs every GPU resource with every NIC resource, and an
-    empty tuple turns pairing off.
+    ``stated`` holds the configured pairs. If it is ``None``, every GPU resource is paired with every NIC
+    resource. If it is an empty tuple, pairing is turned off.
     """
 
     stated: tuple[StatedPair, ...] | None = None

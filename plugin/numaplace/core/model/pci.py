@@ -9,7 +9,10 @@ from functools import lru_cache
 from numaplace.core.model.mask import nodes_of
 
 PciPath = tuple[str, ...]
-"""The host bridge, the bridges below it and the function itself, as sysfs names them; empty: not known."""
+"""The host bridge, the bridges below it and the PCI function itself, as sysfs names them.
+
+The path is empty if it is not known.
+"""
 
 Site = tuple[str, str, str, str, str]
 """A device's position in the PCI tree, from the innermost part to the outermost.
@@ -61,9 +64,10 @@ GPUDIRECT = Level.PXB
 def site_of(path: PciPath, mask: int) -> Site:
     """Return the site of a device with this path and mask of NUMA nodes (0: unknown).
 
-    A switch is an upstream port with downstream ports below it, so a device is two bridges below its switch.
-    If there is only one bridge between a device and the host bridge, that bridge counts as its switch. A card
-    on the bus of the host bridge itself shares no switch or root port with another card.
+    A PCIe switch appears in a path as two bridges: its upstream port, and one of its downstream ports. The
+    switch is identified by the upstream port, which is two bridges above the device. If there is only one
+    bridge between a device and the host bridge, that bridge counts as its switch. A card on the bus of the
+    host bridge itself shares no switch or root port with another card.
     """
     nodes = f"{_NUMA}{mask:x}" if mask else ""
     if not path:

@@ -20,7 +20,7 @@ PodUid = NewType("PodUid", str)
 PREFIX = "numaplace.io/"
 MAX_ANNOTATION_LENGTH = 2048
 MAX_CLAIM_REFS = 256
-"""The claims of a pod with more references count as unknown."""
+"""If a pod has more references to claims than this, its claims are treated as unknown."""
 
 
 class PodOverride(StrEnum):
@@ -55,7 +55,7 @@ class QosClass(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """One container. A missing request was defaulted to its limit before, as the API server does."""
+    """One container. As in the API server, a missing request has already been set to the limit."""
 
     name: str
     requests: Amounts = field(default_factory=dict)
@@ -137,7 +137,7 @@ class Pod:
     def effective_requests(self) -> dict[ResourceName, int]:
         """The most that the pod requests at a time, with overhead.
 
-        Pod-level requests win (``PodRequests``).
+        A pod-level request replaces the containers' requests for that resource (``PodRequests``).
         """
         of_containers = self._peak(lambda container: container.requests)
         return _sum({**of_containers, **self.pod_requests}, self.overhead)
@@ -187,10 +187,14 @@ def container_of(
 
 
 def as_allocated(pod: Pod, containers: Mapping[str, Amounts], of_pod: Amounts) -> Pod:
-    """Return the pod with the CPU and memory that the kubelet has allocated, which differ during a resize.
+    """Return the pod with the CPU and memory that the kubelet has allocated to it.
 
-    The arguments are the status's ``allocatedResources``, by container and of the pod with its overhead.
-    Limits move with their requests, because a resize keeps the QoS class (``UpdatePodFromAllocation``).
+    These differ from the spec during an in-place resize. Both arguments come from ``allocatedResources`` in
+    the pod's status. ``containers`` has the amounts of each container, and ``of_pod`` has those of the whole
+    pod, including its overhead.
+
+    Each limit changes by as much as its request, because a resize keeps the QoS class
+    (``UpdatePodFromAllocation``).
     """
 
     def resized(container: Container) -> Container:
@@ -222,10 +226,14 @@ def claim_refs(
     generated: Mapping[str, str | None],
     extended: Iterable[ClaimRef],
 ) -> tuple[ClaimRef, ...]:
-    """Resolve the claims' names, as ``resourceclaim.Name`` does, and which containers use them.
+    """Return which containers use which claims. Claim names are resolved as in ``resourceclaim.Name``.
 
-    ``declared`` pairs each entry of ``spec.resourceClaims`` with its claim's name. ``used`` and ``generated``
-    (the status) refer to those entries. ``extended`` are the uses of the claim for extended resources.
+    - ``declared`` pairs the name of each entry in ``spec.resourceClaims`` with the name of its claim, if the
+      spec gives one.
+    - ``used`` has the containers' references. Their field ``claim`` holds the name of such an entry.
+    - ``generated`` comes from the pod's status, and maps an entry's name to the claim that was generated for
+      it.
+    - ``extended`` has the uses of the claim that provides the pod's extended resources.
     """
     refs = list(extended)
     users: dict[str, list[ClaimRef]] = {}
@@ -245,7 +253,10 @@ def init_kind(restart_policy: str | None) -> ContainerKind:
 
 
 def our_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the ``PodOverride`` annotations. An overlong value is cut, but stays too long to be applied."""
+    """Return the ``PodOverride`` annotations.
+
+    An overlong value is cut to one character more than the limit, so that it is still rejected as too long.
+    """
     return {
         name: annotations[name][: MAX_ANNOTATION_LENGTH + 1] for name in _OVERRIDES if name in annotations
     }

@@ -13,13 +13,16 @@ MAX_AMOUNTS = 4096
 """The limit on the number of requests and limits, over all containers of a pod."""
 
 MAX_RESOURCE_NAMES_BYTES = 8 * 1024
-"""The limit on a pod's distinct resource names, which allows about 100. Each name slows decisions down."""
+"""The limit on the total size of a pod's distinct resource names.
+
+It allows about 100 names. The limit exists because each name slows decisions down.
+"""
 
 LARGE_POD_BYTES = 32 * 1024
 BUDGET_BYTES = 12 * 1024 * 1024
 """Large pods and ordinary pods each have this budget, so a few large pods cannot displace the others."""
 
-# CPython's overhead, rounded up.
+# The memory that CPython needs for each of these objects, rounded up.
 _POD_BYTES, _CONTAINER_BYTES, _ENTRY_BYTES, _NAME_BYTES = 1024, 640, 128, 64
 
 

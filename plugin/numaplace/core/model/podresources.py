@@ -19,7 +19,10 @@ class DeviceBlock:
 
 
 def ids_by_resource(blocks: Iterable[DeviceBlock]) -> dict[ResourceName, set[DeviceId]]:
-    """Return the devices of each resource: List has a block per set of NUMA nodes, and may repeat an id."""
+    """Return the device ids of each resource.
+
+    The List response has one block for each set of NUMA nodes, and the same id may appear in several blocks.
+    """
     ids: dict[ResourceName, set[DeviceId]] = {}
     for block in blocks:
         ids.setdefault(block.resource, set()).update(block.ids)
@@ -28,7 +31,10 @@ def ids_by_resource(blocks: Iterable[DeviceBlock]) -> dict[ResourceName, set[Dev
 
 @dataclass(frozen=True, slots=True)
 class MemoryBlock:
-    """Memory of one type (``memory``, ``hugepages-2Mi``). ``size_bytes`` belongs to the SET of nodes."""
+    """Memory of one type, such as ``memory`` or ``hugepages-2Mi``.
+
+    ``size_bytes`` is the total over all ``nodes``, and not an amount for each NUMA node.
+    """
 
     type: ResourceName
     size_bytes: int
@@ -72,9 +78,9 @@ class PodUse:
 class Allocatable:
     """The response of GetAllocatableResources: all allocatable resources, whether they are free or in use.
 
-    Reserved CPUs and unhealthy devices are not included. ``markers`` are the blocks of one device of the
-    resource ``names.MARKER``. They only show which of that resource's device lists the kubelet currently
-    uses.
+    Reserved CPUs and unhealthy devices are not included. ``markers`` holds the blocks of a single device of
+    the marker resource (see ``names.MARKER``). They serve only to tell which of that resource's device lists
+    the kubelet currently uses.
     """
 
     devices: tuple[DeviceBlock, ...] = ()

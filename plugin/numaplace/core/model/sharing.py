@@ -1,7 +1,8 @@
 """Tells whole devices from shares of a card.
 
-Packing whole GPUs keeps other NUMA nodes free. Packing shares would crowd one card while others are idle. The
-kubelet lists both alike, so the answer comes from, in this order:
+Packing whole GPUs keeps other NUMA nodes free, but packing shares would crowd one card while others are idle.
+The kubelet lists whole devices and shares in the same way, so numaplace uses the following evidence, in this
+order:
 
 1. The format of the ids: ``GPU-7d1e::0`` and ``GPU-7d1e::1`` are time slices of the card ``GPU-7d1e``.
 2. The PCI functions: vGPUs have unrelated UUIDs, but several of them lead to one GPU.

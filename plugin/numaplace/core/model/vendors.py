@@ -54,7 +54,8 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
             "the GPU operator that is spec.devicePlugin.env in the ClusterPolicy",
         ),
     ),
-    # HAMi's plugin takes NVIDIA's socket name, and is attached by that row.
+    # HAMi's plugin uses NVIDIA's socket name, so numaplace attaches to it through the socket pattern of
+    # NVIDIA's row.
     KnownPlugin(
         "the device plugin of HAMi, Volcano or Aliyun",
         "HAMi",
@@ -181,7 +182,8 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
         kind=DeviceKind.GPU,
         own_resources=("google.com/tpu",),
     ),
-    # By convention, each maker of GPUs takes this name. Keep the row after those of particular vendors.
+    # By convention, GPU vendors name their resource <domain>/gpu. Keep this row after the rows of particular
+    # vendors.
     KnownPlugin("a GPU device plugin", "others", "*", kind=DeviceKind.GPU, own_resources=("*/gpu",)),
     SHARED_RDMA,
 )
@@ -238,7 +240,10 @@ def shared_rdma_socket(resource: ResourceName) -> str:
 
 
 def plugin_at(socket: str, resource: ResourceName) -> KnownPlugin | None:
-    """Return the plugin that would serve the resource at a socket of that name, or one built like it."""
+    """Return the known plugin that would serve the resource at a socket of that name.
+
+    The real plugin may be another vendor's plugin that names its socket in the same way.
+    """
     for plugin in attachable_plugins():
         fits = "{prefix}" in plugin.socket or plugin.may_serve(resource)
         if fits and fnmatchcase(socket, plugin.socket_for(resource)):

@@ -115,14 +115,17 @@ class Accumulator:
         return [cpu for one in ids for cpu in ascending(self.free & level[one])]
 
     def _across_cores(self, socket: int) -> list[int]:
-        """Return the first free CPU of each core, then the second (1.38's ``sortAvailableCPUsSpread``)."""
+        """Return the socket's free CPUs: first one CPU of each core, then a second CPU of each, and so on.
+
+        This follows ``sortAvailableCPUsSpread`` of kubelet 1.38.
+        """
         level = self.topology.cores
         cores = self._order(self._with_free(self.topology.cores_in_socket, socket), level)
         threads = (ascending(self.free & level[core]) for core in cores)
         return [cpu for cpus in zip_longest(*threads) for cpu in cpus if cpu is not None]
 
     def take_full_first_level(self) -> None:
-        """Take whole NUMA nodes, or whole sockets where those hold the NUMA nodes."""
+        """Take whole NUMA nodes, or whole sockets on a machine whose sockets contain the NUMA nodes."""
         if self._numa_first:
             self._take_full_numa()
         else:

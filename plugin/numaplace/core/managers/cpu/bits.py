@@ -1,4 +1,7 @@
-"""CPU sets as integers, in which bit *n* stands for CPU *n*. Only the package's callers use sets of ids."""
+"""Represents sets of CPUs as integers, in which bit *n* stands for CPU *n*.
+
+The CPU manager works on these integers, and converts them to sets of CPU ids only for its callers.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ def cpu_list(bits: int) -> str:
     parts = []
     while bits:
         low = bits & -bits
-        # Adding the lowest bit carries through its run of ones, to the bit behind the run.
+        # Adding the lowest set bit carries through its run of ones, and sets the first bit above that run.
         behind = (bits + low) & ~bits
         first, last = low.bit_length() - 1, behind.bit_length() - 2
         parts.append(f"{first}-{last}" if last > first else str(first))

@@ -1,9 +1,9 @@
 """Distributes a container's CPUs over NUMA nodes (KEP-2902, ``distribute-cpus-across-numa``).
 
 Reimplements kubelet ``takeByTopologyNUMADistributed``. Sets of NUMA nodes are tried from the smallest to the
-largest. The first size at which the CPUs can be split evenly wins, and among the sets of that size, the one
-that leaves all NUMA nodes most evenly filled. CPUs are assigned in groups of ``group``, which is the number
-of CPUs per core under ``full-pcpus-only``.
+largest. The search stops at the first size at which the CPUs can be split evenly. Among the sets of that
+size, it takes the set that leaves all NUMA nodes most evenly filled. CPUs are assigned in groups of
+``group``, which is the number of CPUs per core under ``full-pcpus-only``.
 
 Kubelets before 1.38 have two bugs that affect the result:
 
@@ -61,7 +61,10 @@ class _Kept:
     indices: tuple[int, ...] = ()
 
     def follow(self, current: tuple[int, ...]) -> None:
-        """Overwrite the subset, as happens to upstream's slice, when the search reaches ``current``."""
+        """Replace the kept subset with ``current`` if the two would share their storage in the kubelet.
+
+        This reproduces the first bug that the module's docstring describes.
+        """
         if (
             self.indices
             and current[: _shared_prefix_length(len(current))]
@@ -190,7 +193,10 @@ def _evaluate(request: _Request, combo: Sequence[int]) -> tuple[float, tuple[int
 def _best_remainder(
     left: dict[int, int], combo: Sequence[int], *, remainder: int, request: _Request
 ) -> tuple[float, tuple[int, ...]]:
-    """Return the balance of the best subset to take the remainder from, and that subset (see ``_Kept``)."""
+    """Return the lowest possible ``balance``, and the NUMA nodes that give the remaining CPUs to reach it.
+
+    The search reproduces the kubelet's bug with shared storage (see ``_Kept``).
+    """
     group = request.group
     providers = [numa for numa in combo if left[numa] >= group]
     best, found = math.inf, _Kept()
@@ -250,7 +256,7 @@ def _take_cpus(acc: Accumulator, request: _Request, best: _Best, *, spread: bool
 
 
 def _packed_or_nothing(acc: Accumulator, numa: int, *, wanted: int, spread: bool) -> int:
-    # Upstream ignores the error of this step; the count at the end finds what is missing.
+    # The kubelet ignores an error in this step. The final count in ``_take_cpus`` detects the missing CPUs.
     free = acc.free & acc.topology.numa[numa]
     try:
         return take_by_topology_packed(

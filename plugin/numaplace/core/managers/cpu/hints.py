@@ -25,8 +25,8 @@ def cpu_hints(
 
     Narrow sets come first. A set is preferred if it is as narrow as the hardware allows, counting all CPUs,
     even reserved and allocated ones. The score is the share of the set's ``allocatable`` CPUs that are
-    ``exclusive``. All sets of CPUs are bits. As upstream, a CPU that is both reusable and available counts
-    twice.
+    ``exclusive``. All sets of CPUs are bit masks. As in the kubelet, a CPU that is both reusable and
+    available counts twice.
     """
     narrowest = next(
         (size.nodes for size in topology.mask_sizes() if size.cpus >= wanted), len(topology.numa)
@@ -49,7 +49,9 @@ def cpu_hints(
 
 
 def _fewest_sockets(topology: CpuTopology, narrowest: int) -> int | None:
-    """Return how many sockets ``narrowest`` NUMA nodes need; None where sockets hold no NUMA nodes.
+    """Return how many sockets it takes to hold ``narrowest`` NUMA nodes.
+
+    The result is ``None`` if the machine has more sockets than NUMA nodes.
 
     Reimplements ``isHintSocketAligned``.
     """

@@ -80,8 +80,9 @@ def parse_cpu_options(
     ``CPUManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none. ``minor`` is the
     kubelet's minor version, or 0.
 
-    Raises ``OptionError`` for the first option, by name, that is unknown, whose gate is off, or whose value
-    is not a boolean. Two options that exclude each other raise it too.
+    Raises ``OptionError`` if an option is unknown, if its feature gate is off, or if its value is not a
+    boolean. Options are checked in the order of their names, and the first error is raised. Two mutually
+    exclusive options also raise ``OptionError``.
     """
     parsed = CpuPolicyOptions(since_1_38=minor >= V1_38)
     for name, text in sorted(options.items()):

@@ -16,10 +16,12 @@ ContainerKey = tuple[PodUid, str]
 class CpuState:
     """The CPU manager's state, as a value; CPU sets are kept as bits.
 
-    ``default_bits`` is the shared pool: all CPUs that no container has exclusively (under
-    ``strict-cpu-reservation`` without the reserved ones). ``reuse_bits`` are the CPUs that ``reuse_pod``'s
-    init containers leave to the pod's later containers; the kubelet keeps them for the pod that it
-    placed last, and not across its own restart.
+    ``default_bits`` is the shared pool, which has all CPUs that no container has exclusively. Under
+    ``strict-cpu-reservation``, it also lacks the reserved CPUs.
+
+    ``reuse_bits`` are the CPUs that the init containers of the pod ``reuse_pod`` leave to that pod's later
+    containers. The kubelet remembers such CPUs only for the pod that it placed last, and forgets them when it
+    restarts.
     """
 
     default_bits: int = 0
@@ -58,7 +60,7 @@ class CpuState:
         return self.reuse_bits if self.reuse_pod == uid else 0
 
     def with_assigned(self, key: ContainerKey, bits: int) -> CpuState:
-        """Return the state in which the container has the CPUs and the shared pool has not."""
+        """Return the state in which the CPUs have moved from the shared pool to the container."""
         assigned = {**self.assigned_bits, key: bits}
         return CpuState(self.default_bits & ~bits, assigned, self.reuse_pod, self.reuse_bits)
 

@@ -1,7 +1,7 @@
 """The CPU manager's static policy. Follows kubelet v1.37.2 ``cpumanager/policy_static.go``.
 
-The feature gate ``PodLevelResourceManagers`` (alpha, off by default) is assumed to be off: a pod with
-pod-level resources gets no exclusive CPUs and no hints. The gate switched on is not modelled.
+The feature gate ``PodLevelResourceManagers`` (alpha, off by default) is assumed to be off, so a pod with
+pod-level resources gets no exclusive CPUs and no hints. The behavior with the gate on is not modelled.
 """
 
 from __future__ import annotations
@@ -194,7 +194,10 @@ class StaticCpuPolicy:
         }
 
     def choose(self, state: CpuState, wanted: int, mask: int | None, *, reusable: int) -> int:
-        """Return the CPUs: from the mask's nodes first, the rest anywhere (``allocateCPUs``)."""
+        """Return the CPUs to allocate (``allocateCPUs``).
+
+        They come from the mask's NUMA nodes as far as possible, and the rest may come from any NUMA node.
+        """
         available = self.available_bits(state) | reusable
         chosen = 0
         take = partial(_take, self.topology, self.options)
@@ -231,7 +234,8 @@ def exclusive_cpus(pod: Pod, container: Container) -> int:
 def pod_exclusive_cpus(pod: Pod) -> int:
     """Return how many exclusive CPUs the pod needs at once (``podGuaranteedCPUs``).
 
-    Sidecars and app containers together, or the largest init container with the sidecars before it.
+    That is the sum over the sidecars and app containers or, if it is larger, the CPUs of an init container
+    plus those of the sidecars before it.
     """
     sidecars = init = 0
     for container in pod.init_containers:

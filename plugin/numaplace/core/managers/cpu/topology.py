@@ -1,8 +1,8 @@
 """The CPUs of a node and what they share. Follows kubelet ``cpumanager/topology/topology.go``.
 
-Ids of NUMA nodes, sockets, caches and cores are taken as they are: sparse, or shared between levels that do
-not nest (a socket in several NUMA nodes and the reverse). Every relation is therefore an intersection of CPU
-sets, never an assumed tree.
+The ids of NUMA nodes, sockets, caches and cores are used as the machine reports them, and may be sparse.
+These levels need not nest: a socket can span several NUMA nodes, and a NUMA node can span several sockets. So
+every relation between two levels is computed by intersecting their CPU sets, and no tree is assumed.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from numaplace.core.managers.cpu.bits import bits_of, cpus_of
 from numaplace.core.model.mask import mask_of, masks_by_width, nodes_of
 from numaplace.util.errors import InputError
 
-# With more NUMA nodes that have CPUs, the masks are generated at each use instead of being stored.
+# If more NUMA nodes than this have CPUs, the masks are generated at each use instead of being stored.
 _KEPT_MASK_NODES = 12
 
 

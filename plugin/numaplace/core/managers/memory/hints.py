@@ -23,7 +23,10 @@ from numaplace.core.topology_manager.hint import Hint, LazyHints
 from numaplace.core.topology_manager.score import utilization_score
 
 Hints = Mapping[ResourceName, Sequence[Hint]]
-"""Hints by memory type. Empty means "no preference" to the Topology Manager, even where nothing fits."""
+"""Hints by memory type.
+
+The Topology Manager reads an empty mapping as "no preference", even if it is empty because nothing fits.
+"""
 
 _WRAP = 2**64
 
@@ -57,7 +60,10 @@ class Capacity:
 
 
 def capacity_of(machine: MachineMemory) -> Capacity:
-    """Return the sums over every mask; time and space double with each NUMA node, as in the kubelet."""
+    """Return the machine's allocatable memory, summed for every mask.
+
+    As in the kubelet, the time and space that this takes double with each NUMA node.
+    """
     ids = sorted(machine.nodes)
     subsets = tuple(_subset_sums(1 << id_ for id_ in ids))
     types = sorted({type_ for node in machine.nodes.values() for type_ in node.tables})

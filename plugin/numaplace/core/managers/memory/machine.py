@@ -54,7 +54,11 @@ NO_MEMORY = MemoryTable()
 
 @dataclass(frozen=True, slots=True)
 class NodeMemory:
-    """One NUMA node. ``assignments`` counts one per memory type and container; ``cells`` is its group."""
+    """The memory of one NUMA node.
+
+    ``assignments`` is the number of memory blocks on the node; a container has one block for each memory
+    type. ``cells`` has the ids of the NUMA nodes in this node's group.
+    """
 
     tables: Mapping[ResourceName, MemoryTable]
     cells: tuple[int, ...]
@@ -114,9 +118,12 @@ class MachineMemory:
         return MachineMemory(changed)
 
     def release(self, block: MemoryBlock) -> MachineMemory:
-        """Give a block back, filling its nodes in order; a node without assignments leaves its group.
+        """Release a block, and return its bytes to its NUMA nodes in their order.
 
-        Within a group the bytes may return to another node than they came from: only the group's sum counts.
+        A NUMA node that has no assignments left leaves its group.
+
+        Within a group, the bytes may return to another NUMA node than they came from. That does no harm,
+        because only the group's sum counts.
         """
         changed = dict(self.nodes)
         size_bytes = block.size_bytes

@@ -67,4 +67,4 @@ MEMORY_POLICIES: Mapping[str, Callable[..., MemoryPolicy]] = {
     "None": lambda machine, _minor=0: NoneMemoryPolicy(machine),
     "Static": static_policy,
 }
-"""Each takes the machine and, if it is known, the kubelet's minor version."""
+"""The constructor of each policy. It takes the machine and, if it is known, the kubelet's minor version."""

@@ -16,7 +16,10 @@ Requests = dict[ResourceName, int]
 
 
 def is_placed(pod: Pod) -> bool:
-    """Return whether the memory manager allocates for the pod: Guaranteed, no pod-level resources."""
+    """Return whether the memory manager allocates memory for the pod.
+
+    It does so only for a Guaranteed pod without pod-level resources.
+    """
     return not pod.pod_level and pod.qos is QosClass.GUARANTEED
 
 

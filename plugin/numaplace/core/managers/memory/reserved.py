@@ -1,7 +1,8 @@
-"""The rules of ``reservedMemory``: the kubelet does not start if they are broken.
+"""Validates ``reservedMemory`` by the kubelet's rules. A kubelet does not start if they are broken.
 
-Its sum by type must equal what the kubelet keeps back from pods: ``systemReserved`` + ``kubeReserved`` +
-the hard eviction threshold ``memory.available`` (kubernetes/kubernetes#109766).
+For each memory type, the sum over all NUMA nodes must equal the amount that the kubelet keeps back from pods.
+That amount is ``systemReserved`` + ``kubeReserved`` + the hard eviction threshold ``memory.available``
+(kubernetes/kubernetes#109766).
 
 Reimplements kubelet v1.37.2 ``apis/config/validation``: ``validateReservedMemoryConfiguration``;
 ``memorymanager/memory_manager.go``: ``getTotalMemoryTypeReserved``, ``validateReservedMemory``,

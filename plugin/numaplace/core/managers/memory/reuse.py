@@ -38,7 +38,7 @@ class Reusable:
         return self.sizes if pod == self.pod else {}
 
     def after(self, pod: Pod, container: Container, blocks: Sequence[MemoryBlock]) -> Reusable:
-        """Return the reusable memory once ``container`` has ``blocks``. That of any other pod is forgotten.
+        """Return the reusable memory after ``container`` has got ``blocks``. Other pods' memory is forgotten.
 
         An init container raises the reusable amount to its own size. A sidecar or app container uses it up.
         """

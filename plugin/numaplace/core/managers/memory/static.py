@@ -202,7 +202,10 @@ class StaticMemoryPolicy:
 
 
 class PartialMemoryPolicy(StaticMemoryPolicy):
-    """The policy ``Static`` on some of the machine's NUMA nodes. It ignores the others in an affinity."""
+    """The policy ``Static``, limited to some of the machine's NUMA nodes.
+
+    If an affinity names other NUMA nodes, those are ignored.
+    """
 
     def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState:
         mask = (affinity.mask or 0) & mask_of(self.machine.nodes)
