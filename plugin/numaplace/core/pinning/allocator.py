@@ -1,8 +1,11 @@
 """The fixed inputs of CPU and memory allocation: hardware, reservations and settings.
 
-The managers are ports of the kubelet's (``core.managers.cpu``, ``core.managers.memory``), with the same
-option names. They differ in three ways. Reserving CPUs is optional. ``shared_min`` CPUs of each NUMA node
-stay in the shared pool, so that no container is left without CPUs. And they respect ``HostLimits``.
+The CPU and memory managers are ports of the kubelet's (``core.managers.cpu``, ``core.managers.memory``), with
+the same option names. They differ from the kubelet's in three ways:
+
+- Reserving CPUs is optional.
+- ``shared_min`` CPUs of each NUMA node stay in the shared pool, so that no container is left without CPUs.
+- They respect the ``HostLimits``.
 
 Names that end in ``_bits`` are sets of CPUs, as bit masks.
 """
@@ -184,7 +187,8 @@ class _IsolatedFirst(StaticCpuPolicy):
         isolated = (self.available_bits(state) | reusable) & self.isolated_bits
         if mask is not None:
             isolated &= self._aligned_bits(mask)
-        # The CPUs of an init container stay with its pod, so they are used again.
+        # Keep to the isolated CPUs only if they include all reusable CPUs. The CPUs of an init container stay
+        # with its pod, so later containers should reuse them.
         if isolated.bit_count() >= wanted and not reusable & ~isolated:
             state = replace(state, default_bits=isolated)
         return StaticCpuPolicy.choose(self, state, wanted, mask, reusable=reusable)

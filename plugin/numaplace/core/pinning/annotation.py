@@ -18,9 +18,11 @@ _ENCODER = json.JSONEncoder(separators=(",", ":"))
 
 
 def to_annotation(holding: Holding, why: str = "") -> str:
-    """Return the value of ``ANNOTATION``: JSON with ``cpus`` (empty: shared pool), ``memory``, ``why``.
+    """Return the value of ``ANNOTATION``, which is a JSON object.
 
-    ``foreign`` marks a container that had a cpuset before numaplace was called.
+    ``cpus`` lists the exclusive CPUs, and is empty for a container in the shared pool. ``memory`` lists the
+    bound memory blocks, and ``why`` is the given explanation. ``foreign`` marks a container that had a cpuset
+    before numaplace was called.
     """
     document: dict[str, Any] = {"cpus": cpu_list(holding.cpu_bits)}
     if holding.memory:

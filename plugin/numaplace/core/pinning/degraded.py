@@ -26,7 +26,7 @@ class Degraded(StrEnum):
     NOT_RESIZED = "not-resized"
     """Its number of exclusive CPUs differs from the request of its last resize."""
     OVERLAP = "overlap"
-    """Its exclusive CPUs are reserved by the current settings, or in a cpuset that another component set."""
+    """Its exclusive CPUs are reserved by the current settings, or are in a cpuset of another component."""
     MEMORY = "memory"
     """Its memory is not bound to NUMA nodes despite ``nri.memory``."""
 

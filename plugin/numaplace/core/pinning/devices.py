@@ -54,8 +54,8 @@ Devices = Mapping[ResourceName, ResourceDevices]
 HeldDevices = Mapping[str, IdsByResource]
 """The devices that a pod holds, by container name.
 
-If a name is not among the planned containers, as ``UNATTRIBUTED`` never is, its devices count as those of a
-finished init container, which later containers may reuse.
+A name may be missing from the planned containers; ``UNATTRIBUTED`` always is. The devices under such a name
+are treated like those of a finished init container, so later containers may reuse them.
 """
 
 UNATTRIBUTED = ""
@@ -108,13 +108,19 @@ class PlannedDevices(DeviceProvider):
 
     @cached_property
     def contested(self) -> int:
-        """The mask of the NUMA nodes with devices of the pod's leading resources, which others may need."""
+        """The mask of the NUMA nodes that have devices of the pod's leading resources.
+
+        Later pods may need the CPUs of these NUMA nodes for the devices there.
+        """
         known = {**self._requested, **self._fixed}
         names = leading_resources(known, {name: one.kind for name, one in known.items()})
         return mask_of({node for name in names for one in known[name].devices.values() for node in one.nodes})
 
     def leaders(self, container: Container) -> Counter[int]:
-        """Count the container's leading devices by NUMA node. A device on several counts for the first."""
+        """Count the container's leading devices by NUMA node.
+
+        A device that is on several NUMA nodes counts for the first of them.
+        """
         known = {**self._requested, **self._fixed}
         counts = {
             name: Counter(nodes[0] for nodes in _nodes(known[name], ids).values() if nodes)

@@ -148,9 +148,9 @@ def follow_cpus(
 
 
 def has_memory(host: Host, mask: int, *, need: Need, others: Collection[Pinned]) -> bool:
-    """Return whether the container's memory limit fits the mask's NUMA nodes, beside those of ``others``.
+    """Return whether the memory limit in ``need`` fits the NUMA nodes of the mask.
 
-    A container without a limit never fits.
+    The limits of ``others`` count as used. A container without a limit never fits.
     """
     if not need.memory_bytes or not all(host.memory_bytes.get(node) for node in nodes_of(mask)):
         return False

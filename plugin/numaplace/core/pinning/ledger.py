@@ -1,8 +1,8 @@
 """The *ledger*: the exclusive CPUs and the memory of each container. Every change returns a new ledger.
 
-It stores only each container's *holding*, and the states of the CPU and memory managers are derived from
-those. So nothing can be lost or counted twice, and ``restore`` can rebuild the same ledger from the running
-containers.
+The exclusive CPUs and the memory of one container are its *holding*. The ledger stores only the holdings, and
+the states of the CPU and memory managers are derived from them. So nothing can be lost or counted twice, and
+``restore`` can rebuild the same ledger from the running containers.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ def shared_bits(allocator: Allocator, ledger: Ledger) -> int:
     """Return the CPUs of the shared pool: those that numaplace has not assigned exclusively. Never empty.
 
     CPUs that another component has assigned stay in the pool, because all containers could use them before.
-    So do CPUs that are only planned, because their pod may never start.
+    CPUs that are only planned also stay in the pool, because their pod may never start.
     """
     return allocator.shared_bits & ~exclusive_bits(ledger) or allocator.shared_bits
 

@@ -37,7 +37,10 @@ def is_pinned(allocator: Allocator, pod: Pod, container: Container) -> bool:
 
 
 def needs_plan(allocator: Allocator, pod: Pod) -> bool:
-    """Return false if the pod's devices can be chosen one resource at a time, which is faster."""
+    """Return whether the pod needs a plan for all of its resources together.
+
+    If not, its devices can be chosen one resource at a time, which is faster.
+    """
     settings, containers = allocator.settings, pod.in_order
     return (
         settings.strict
@@ -63,7 +66,8 @@ def reserve(
 ) -> PodPlan:
     """Plan a pod while the kubelet allocates this container's devices.
 
-    Reject the pod if the plan has a ``refusal``; otherwise keep the plan's ledger.
+    If the plan has a ``refusal``, the caller must reject the pod. Otherwise the caller keeps the plan's
+    ledger.
     """
     finished = {earlier.name for earlier in _before(pod, container) if earlier.kind is ContainerKind.INIT}
     without_resources = {
@@ -101,9 +105,9 @@ def assign(
 ) -> tuple[Ledger, Mapping[str, ContainerPlan]]:
     """Assign CPUs and memory to a container that is being created, and reserve them for later containers.
 
-    Return the new ledger, and the new plans by container. There are no new plans if an earlier one covers
-    this container. A container that restarts keeps its holding. It is planned again only if it got no CPUs
-    before.
+    Return the new ledger, and the new plans by container. There are no new plans if an earlier plan covers
+    this container. A container that restarts keeps its holding. It is planned again only if it is entitled to
+    exclusive CPUs and got none before.
     """
     ledger = _without_reservation(ledger, pod)
     holding = ledger.of(pod.uid, container)
@@ -115,8 +119,9 @@ def assign(
             placed = set()
         skipped = {other.name for other in pod.in_order} - placed - {container}
     else:
-        # Skip earlier containers that have finished: a pinned one that still ran would be in the ledger.
-        # Sidecars are not skipped, because they are restarted.
+        # Skip earlier containers that have finished. An earlier pinned container that was still running would
+        # be in the ledger, which has nothing for this pod. Sidecars are not skipped, because they are
+        # restarted.
         skipped = {
             earlier.name
             for earlier in _before(pod, container)
@@ -150,8 +155,8 @@ def rerun_init(
 ) -> Ledger:
     """Prepare for an init container that runs again in a new sandbox.
 
-    It borrows the CPUs of the pod's later containers, which are ``idle`` meanwhile. If those CPUs are too
-    few, they are released, and ``assign`` plans the pod again.
+    The init container borrows the CPUs of the pod's later containers, which are named in ``idle`` and do not
+    run meanwhile. If those CPUs are too few, they are released, and ``assign`` plans the pod again.
     """
     holdings = [holding for name, holding in ledger.of_pod(pod.uid).items() if name in idle]
     bits = reduce(or_, (holding.cpu_bits for holding in holdings), 0)

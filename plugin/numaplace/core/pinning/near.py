@@ -1,8 +1,9 @@
 """Takes a container's exclusive CPUs and memory from the NUMA nodes of its leading devices.
 
-The *leading* devices are the container's GPUs, or all its devices if it has no GPU. Each gets its share of
-the CPUs on its own NUMA node, and any remainder comes from the nearest NUMA nodes. The kubelet's managers
-then choose the CPUs within each NUMA node, and take the memory from the CPUs' NUMA nodes.
+The *leading* devices are the container's GPUs, or all its devices if it has no GPU. The CPUs are divided
+among these devices, and each device's share comes from that device's NUMA node. Any remainder comes from the
+nearest NUMA nodes. The kubelet's managers then choose the CPUs within each NUMA node, and take the memory
+from the CPUs' NUMA nodes.
 """
 
 from __future__ import annotations
@@ -75,12 +76,13 @@ def divide_cpus(
 ) -> Counter[int]:
     """Return how many of ``wanted`` further CPUs to take from each NUMA node.
 
-    ``free_bits`` must have that many CPUs. ``leaders`` counts the leading devices by NUMA node. Each core is
-    taken from the NUMA node with the fewest CPUs per device so far, counting the ``held_bits`` too. For
-    example, with a GPU on each of two NUMA nodes and 4 + 2 CPUs held, 6 more are divided 2 + 4.
+    ``free_bits`` must have at least ``wanted`` CPUs. ``leaders`` counts the leading devices by NUMA node.
+    Each core is taken from the NUMA node with the fewest CPUs per device so far, counting the ``held_bits``
+    too. For example, a container has a GPU on each of two NUMA nodes, and holds 4 CPUs on the first and 2 on
+    the second. Of 6 further CPUs, it gets 2 on the first and 4 on the second.
 
-    ``contested`` is the mask of the NUMA nodes that have such devices for later pods. Of equally near NUMA
-    nodes, these are used last.
+    ``contested`` is the mask of the NUMA nodes that have devices of the leading resources, which later pods
+    may need. Among equally near NUMA nodes, these are used last.
     """
     cpu, distance = allocator.cpu, allocator.topology.distance
     numa, core = cpu.topology.numa, cpu.topology.cpus_per_core

@@ -37,7 +37,7 @@ NO_DEVICES: Devices = {}
 NOTHING_HELD: HeldDevices = {}
 
 _ADMISSION_LIMITS = Limits(pairs=256 * 256)
-"""Exact for up to 8 NUMA nodes. With more, only the scores of non-preferred masks are approximate."""
+"""The merge is exact for up to 8 NUMA nodes. With more, the scores of non-preferred masks are approximate."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,8 +130,8 @@ class _NoDevices:
 class _Manager:
     """Wraps a resource manager, and calls ``interrupt`` before each step, so that a plan can time out.
 
-    If ``lacking`` is given, a failed allocation is recorded there instead of raised. The container ``skips``
-    gets no allocation.
+    If ``lacking`` is given, a failed allocation is recorded there instead of raised. If ``skips`` is given,
+    nothing is allocated for that container.
     """
 
     def __init__(

@@ -41,9 +41,10 @@ def resize(
     ``first_bits`` are the CPUs that the container started with. It may have bound threads to them, so they
     are removed last and added back first.
 
-    ``device_masks`` has the NUMA nodes of each of its GPUs, or of all its devices if it has no GPU. CPUs are
-    divided among them as at admission. For example, with a GPU on each of two NUMA nodes, ``2-5,10-13``
-    shrinks to ``2-3,10-11``, and grows back to ``2-5,10-13`` if those are still free.
+    ``device_masks`` has the NUMA nodes of each of the container's GPUs, or of all its devices if it has no
+    GPU. CPUs are divided among these devices as at admission. For example, with a GPU on each of two NUMA
+    nodes, ``2-5,10-13`` shrinks to ``2-3,10-11``, and grows back to ``2-5,10-13`` if those CPUs are still
+    free.
 
     If CPUs cannot be added, the container keeps its current ones. Memory that no longer fits its NUMA nodes
     may come from further ones, because the kubelet has already granted it. If nothing changes, the same
@@ -126,7 +127,8 @@ class _CpuChoice:
         if not count:
             return kept
         near = mask_of(node for node, bits in policy.topology.numa.items() if bits & kept and bits & pool)
-        # A running container may hold CPUs that later settings reserve.
+        # A running container may hold CPUs that a later change of the settings has reserved. Passing them as
+        # reusable lets the policy choose them.
         return kept | policy.choose(CpuState(pool), count, near or None, reusable=pool & policy.reserved_bits)
 
 

@@ -1,7 +1,8 @@
 """Rebuilds the ledger of exclusive CPUs and memory from the containers that the runtime lists.
 
-The pod's spec decides how many exclusive CPUs a container is entitled to. Its cpuset only decides which CPUs
-it keeps, and numaplace's annotation only breaks ties.
+The pod's spec decides how many exclusive CPUs a container is entitled to. The container's current cpuset only
+decides which CPUs it keeps, and numaplace's annotation only breaks ties. The module ``ledger`` defines the
+terms *ledger* and *holding*.
 """
 
 from __future__ import annotations
@@ -47,10 +48,13 @@ class RunningContainer:
 def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: Ledger = EMPTY) -> Ledger:
     """Return the ledger with the holdings that these containers keep. Their order does not matter.
 
-    A container that is entitled to exclusive CPUs keeps an exclusive cpuset, even one from an earlier daemon
-    with other settings, or from a kubelet with the ``static`` policy. The caller resizes it if the count
-    differs, and assigns CPUs to entitled containers that keep none. All other containers belong in the shared
-    pool, unless their annotation says that another component sets their cpuset.
+    If a container is entitled to exclusive CPUs and has an exclusive cpuset, it keeps that cpuset. That holds
+    even if the cpuset comes from an earlier daemon with other settings, or from a kubelet with the ``static``
+    policy. The caller resizes the cpuset if the number of CPUs differs, and assigns CPUs to entitled
+    containers that have kept none.
+
+    All other containers belong in the shared pool, unless their annotation says that another component sets
+    their cpuset.
     """
     containers = sorted(running, key=lambda container: (not container.is_as_annotated, container.key))
     pools = {container.cpu_bits for container in containers if not container.whole_cpus}
@@ -72,7 +76,11 @@ def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: L
 
 
 def with_idle(restored: Ledger, previous: Ledger, existing: Collection[ContainerKey]) -> Ledger:
-    """Add the earlier holdings of containers that do not exist now, unless other pods run on their CPUs."""
+    """Return ``restored`` plus the ``previous`` holdings of containers that do not exist at the moment.
+
+    Such a holding is dropped if another pod now runs on its CPUs, if it was only planned, or if another
+    component had set it.
+    """
     by_pod: dict[PodUid, int] = {}
     for (uid, _), holding in restored.holdings.items():
         by_pod[uid] = by_pod.get(uid, 0) | holding.cpu_bits
@@ -133,7 +141,8 @@ def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBl
     nodes = tuple(sorted(container.memory_nodes.difference(allocator.gpu_memory_nodes)))
     if not nodes or not machine.nodes.keys() >= set(nodes):
         return ()
-    # A container with unbound memory also has all NUMA nodes, so the annotation decides that case.
+    # The ``cpuset.mems`` of a container with unbound memory also lists all NUMA nodes. So if all are listed,
+    # the annotation decides whether the memory is bound.
     is_bound = len(nodes) < len(machine.nodes) or nodes == (container.annotated or Holding()).memory_nodes
     if not is_bound or not machine.satisfies(mask_of(nodes), container.memory_bytes):
         return ()

@@ -26,8 +26,8 @@ def ledger_view(allocator: Allocator, ledger: Ledger, names: Mapping[PodUid, Pod
     assignable = allocator.assignable_bits
     unclaimed = assignable
     containers: dict[PodKey, list[ContainerUse]] = {}
-    # Go backwards, so that a shared CPU counts for the app container, which follows the init container in the
-    # ledger and keeps the CPU.
+    # Go backwards, so that a CPU that an init container and an app container both hold counts for the app
+    # container. The app container comes later in the ledger, and it keeps the CPU.
     last_first = list(ledger.holdings.items())[::-1]
     for (uid, name), holding in sorted(last_first, key=lambda entry: entry[1].foreign):
         bits = holding.cpu_bits & unclaimed

@@ -1,8 +1,8 @@
 """Finds the sets of GPUs that have the most direct links, such as NVLink bridges or AMD's XGMI.
 
-Some vendor plugins choose by links, and overrule a placement that has fewer of them than another set. They
-then take any of the best-linked sets, without regard to NICs, CPUs or sockets. numaplace therefore chooses
-again, among those sets, so that the plugin accepts its choice.
+Some vendor plugins choose GPUs by their links. Such a plugin overrules numaplace's placement if another set
+of GPUs has more links. It then takes any of the best-linked sets, without regard to NICs, CPUs or sockets.
+numaplace therefore chooses again, among the best-linked sets only, so that the plugin accepts its choice.
 
 For example, ``a b``, ``c d`` and ``e f`` are linked, and a pod requests two GPUs and the NICs beside ``d``
 and ``e``. Those GPUs have no link, so AMD's plugin would take ``a b``. With ``c d``, one GPU keeps its NIC.
@@ -32,7 +32,7 @@ def better_linked_sets(
     must_include: Collection[DeviceId],
     index: DeviceIndex,
 ) -> SetsByMask:
-    """Return the sets with the most links, and of those the ones on the fewest NUMA nodes.
+    """Return the sets of GPUs with the most links. Among those, keep the sets on the fewest NUMA nodes.
 
     ``groups`` are the groups of linked GPUs. Each set is as large as ``chosen``, and contains
     ``must_include``. The result is empty if ``chosen`` already has the most links. It is also empty if there

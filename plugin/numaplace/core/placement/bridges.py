@@ -1,9 +1,11 @@
 """Learns from NVIDIA's plugin which GPUs share an NVLink bridge.
 
 Only the plugin knows the bridges, and it ignores them in a request for one GPU. For a larger request, its
-GetPreferredAllocation returns the best-linked set. Among equally linked sets, it takes the first in the order
-of the available ids (``bestEffortPolicy.Allocate`` of go-gpuallocator). So a set is a *bridge* if the plugin
-returns it again when all its GPUs but one come last. These calls allocate nothing.
+GetPreferredAllocation returns the best-linked set. Among equally linked sets, it takes the set that comes
+first in the order of the available ids (``bestEffortPolicy.Allocate`` of go-gpuallocator).
+
+So numaplace repeats the call, with all GPUs of the returned set but one moved to the end of the list. If the
+plugin returns the same set again, that set is a *bridge*. These calls allocate nothing.
 
 For example, the plugin takes ``a b`` from ``a b c d``. It then gets ``a c d b``, and must include ``a``. If
 it takes ``a b`` again, that is a bridge. If it takes ``a c``, there are no bridges.
@@ -23,7 +25,10 @@ from numaplace.core.model.pod import PodOverride
 from numaplace.core.placement.call import Resource
 
 MIN_GPUS, MAX_GPUS = 3, 10
-"""The number of GPUs in one call. Fewer leave no choice, and the plugin's time grows steeply with more."""
+"""The limits on the number of GPUs in one call.
+
+Fewer GPUs leave the plugin no choice. With more GPUs, its response time grows steeply.
+"""
 PAIR, QUAD = 2, 4
 """The numbers of GPUs that a bridge can join."""
 
@@ -74,8 +79,8 @@ def _find_pairs(resource: ResourceName, gpus: Gpus) -> BridgeSearch:
         best = tuple(gpu for gpu in remaining if gpu in response)
         if len(best) != PAIR:
             break
-        # The last two GPUs of a NUMA node beat all remaining pairs, even without a bridge. So a GPU of an
-        # earlier bridge competes too, if possible one of that NUMA node.
+        # The last two GPUs of a NUMA node beat all remaining pairs, even if they have no bridge. To rule that
+        # out, a GPU of an earlier bridge is offered as a rival too, if possible from the same NUMA node.
         earlier = sorted(
             (gpu for gpu in gpus if gpu not in remaining), key=lambda gpu: gpus[gpu] != gpus[best[0]]
         )

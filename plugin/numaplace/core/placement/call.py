@@ -84,7 +84,10 @@ class DeviceRequest:
     strict_mask: int = 0
     """The NUMA nodes to which a strict ``placement.policy`` confines the container; 0 for any."""
     affinity: int | None = None
-    """Only in a predicted request: the Topology Manager's NUMA nodes, as the real call has revealed them."""
+    """The NUMA nodes that the Topology Manager has chosen, as the container's real call has revealed them.
+
+    This is set only in a predicted request.
+    """
     free_cpus: Mapping[int, int] = field(default_factory=dict)
     """The free CPUs by NUMA node, if numaplace will assign exclusive CPUs beside the devices through NRI."""
     fitting: Fitting | None = None

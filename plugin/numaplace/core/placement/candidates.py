@@ -1,10 +1,10 @@
 """Finds the *candidates* of a request: the smallest sets of NUMA nodes that have enough available devices.
 
 A set is a bit mask, and its *width* is its number of NUMA nodes. A large machine has too many sets to try
-them all (2^34 in kubernetes/kubernetes#135541). But only NUMA nodes with devices matter, and only the first
-width that fits, because a wider mask never wins against a narrower one (KEP-6007, "Allocation-Aware Policy
-Options", step 2). If even that width has too many combinations, a bounded number of masks is built greedily
-instead.
+them all (2^34 in kubernetes/kubernetes#135541). But the search needs only the NUMA nodes that have devices.
+It can also stop at the first width that fits, because a wider mask never wins against a narrower mask
+(KEP-6007, "Allocation-Aware Policy Options", step 2). If even that width has too many combinations, a bounded
+number of masks is built greedily instead.
 """
 
 from __future__ import annotations
@@ -103,7 +103,10 @@ def candidate_masks(
 def _may_fit(
     counts: MaskCounts, other_nodes: list[int], required_nodes: int, *, extra: int, size: int
 ) -> bool:
-    """Return false if even the ``extra`` NUMA nodes with the most devices are too few, to skip that width."""
+    """Return false if even the ``extra`` NUMA nodes with the most devices cannot hold the request.
+
+    The caller can then skip that width.
+    """
     most = sorted((count_in(counts, 1 << node) for node in other_nodes), reverse=True)[:extra]
     return count_in(counts, required_nodes) + sum(most) >= size
 

@@ -1,8 +1,9 @@
 """Decides one GetPreferredAllocation call, without I/O.
 
-The kubelet calls for a container's resources in random order, but some devices must be chosen before others:
-NICs follow GPUs, and all devices follow those that a vendor plugin chooses. Those are the *leading* devices.
-If their call is still to come, ``decide`` predicts it, and chooses them first.
+The kubelet calls for a container's resources in random order, but some devices must be chosen before others.
+NICs must follow GPUs, and all devices must follow the devices that a vendor plugin chooses. The devices that
+others follow are the *leading* devices. If the kubelet's call for the leading devices is still to come,
+``decide`` predicts that call, and chooses them first.
 
 ``decide`` is a generator, which yields each call to a vendor plugin and receives the response. So the daemon
 can await these calls, and the simulator can make them directly.
@@ -42,8 +43,8 @@ from numaplace.core.placement.vendor import Response, Steps, numaplace_first, ve
 class AdvancePlacement:
     """The vendor plugin's choice for a predicted request, kept until the kubelet makes that call.
 
-    The container's other devices have followed it, and a second call to the plugin could return other
-    devices.
+    The choice must be kept, because the container's other devices have already been placed near it, and a
+    second call to the plugin could return other devices.
     """
 
     request: DeviceRequest
@@ -59,10 +60,11 @@ class AdvancePlacement:
         return request.requester.pod is not None and key(request) == key(self.request)
 
     def is_still_valid_for(self, predicted: DeviceRequest) -> bool:
-        """Return whether the placement also suits the prediction from another call of the container.
+        """Return whether the placement also suits a request that a later call of the container predicts.
 
-        That prediction may lack the Topology Manager's affinity, because a resource whose devices are all on
-        one NUMA node does not reveal it. The earlier prediction is then the better one.
+        The later prediction may lack the Topology Manager's affinity, because a resource whose devices are
+        all on one NUMA node does not reveal the affinity. In that case the earlier prediction is more
+        accurate, and its available and must-include devices are used.
         """
         if self.request.affinity and not predicted.affinity:
             predicted = replace(

@@ -50,8 +50,9 @@ class LeaderSearch:
         self._located, self._pools, self._cpus, self._topology = located, pools, cpus, topology
         self._allocated = [*port_uses_of(located, must_include), *role.other_leaders]
         size += sum(use.allocated for use in role.other_leaders)
-        # Each device has an equal share of the container's CPUs. Half of that share on the device's NUMA node
-        # counts as local CPUs, because the threads that drive the device can then run beside it.
+        # Each device has an equal share of the container's CPUs. A device counts as having local CPUs if half
+        # of its share is free on its NUMA node, because the threads that drive the device can then run beside
+        # it.
         half_share = max(1, cpus.requested // (2 * size)) if cpus else 1
         cpu_capacity = {node: free // half_share for node, free in cpus.free.items()} if cpus else {}
         self._matcher = Matcher(
@@ -65,10 +66,11 @@ class LeaderSearch:
         return self._match(mask).worth
 
     def local_cpus(self, mask: int) -> tuple[int, int]:
-        """Return how many of the mask's best devices get local CPUs, and how near the other CPUs can be.
+        """Return two measures of how near the container's CPUs can be to the mask's best devices.
 
-        The second number counts the requested CPUs that are free within the mask, and again within each
-        larger group of NUMA nodes around it, such as its socket. More is better for both.
+        The first number counts the devices that get CPUs on their own NUMA node. The second number is a sum.
+        It counts the requested CPUs that are free within the mask, and counts them again for each larger
+        group of NUMA nodes around the mask, such as its socket. Higher is better for both numbers.
         """
         if self._cpus is None:
             return 0, 0

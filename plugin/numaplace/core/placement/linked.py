@@ -1,9 +1,10 @@
 """Packs GPUs so that linked ones stay free together, for a later pod that needs several.
 
 A GPU lies in nested *areas*: its group of partitions, card, PCIe switch, root port and host bridge. A
-container gets the narrowest area that holds its request, and of those the one with the fewest free devices.
-For example, two switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A request for one GPU gets
-``d``, and a request for two gets ``a b``. The slices of a card are packed in the same way.
+container gets the narrowest area that holds its request. Among equally narrow areas, it gets the area with
+the fewest free devices. For example, two switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A
+request for one GPU gets ``d``, and a request for two gets ``a b``. The slices of a card are packed in the
+same way.
 
 NVLink bridges and AMD's XGMI hives link GPUs outside the PCI tree. Where they are known, they are the
 narrowest areas.
@@ -36,9 +37,15 @@ class _Rank(NamedTuple):
     depth_that_holds_the_request: int
     """The narrowest of its areas with enough free devices for the remaining request."""
     best_fit: list[tuple[bool, int]]
-    """For that area and each wider one: whether an idle area would be broken up, and its free devices."""
+    """One pair for the area that holds the request, and one for each wider area.
+
+    A pair says whether the request would break up an idle area, and how many free devices the area has.
+    """
     largest_part: list[int]
-    """For each narrower area, the widest first: its free devices, negated so that the most come first."""
+    """The number of free devices in each area that is too small for the request, the widest area first.
+
+    The numbers are negated, so that areas with more free devices sort first.
+    """
 
 
 def has_links(located: Located) -> bool:

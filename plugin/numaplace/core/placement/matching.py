@@ -1,7 +1,7 @@
 """Matches *followers* (NICs) with *leaders* (GPUs) on the tree of a machine's NUMA nodes and PCI bridges.
 
-A NIC that is best for one GPU may be the only near one of another, so a container's devices are chosen
-together. Trying all sets would take too long for an admission. The terms:
+The NIC that is best for one GPU may be the only NIC near another GPU, so a container's devices are chosen
+together. Trying all sets would take too long for an admission. This module uses the following terms:
 
 - An *area* is a node of the tree. From the widest to the narrowest, the areas are: groups of near NUMA nodes,
   NUMA node, host bridge, root port, switch, card. An area with 2 chosen GPUs and 3 chosen NICs has 2 *pairs*.
@@ -20,16 +20,18 @@ below another host bridge of their NUMA node. The gains begin with these digits:
     second VF of A  0                0           3             0
     first VF of B   0                0           at most 1     1
 
-The first VF of A reaches both GPUs. The second adds no port, but it forms a pair in the root port, the host
-bridge and the NUMA node. A VF of B could only form one in the NUMA node, so both VFs come from A.
+The first VF of A is within GPUDirect reach of both GPUs. The second VF of A adds no port, but it forms a pair
+with a GPU in three areas: the root port, the host bridge and the NUMA node. A VF of B could form a pair only
+in the NUMA node, so both VFs come from A.
 
 For given leaders, each further device of an area gains at most as much as the one before. So an area's gains
 come from merging the sorted gains of its children, and the largest gains are the best devices (K. Murota,
 "Discrete Convex Analysis", 2003, laminar concave functions).
 
 The leaders are chosen from the leaves of the tree upwards. For each number of leaders, an area keeps several
-ways, because the best one depends on how many followers other areas supply. It drops a way only if another is
-at least as good in every case. Both methods are exact, and are tested against brute force.
+ways, because which way is best depends on how many followers the other areas supply. An area drops a way only
+if another way is at least as good in every case. The choice of followers and the choice of leaders are both
+exact, and are tested against brute force.
 """
 
 from __future__ import annotations
@@ -88,14 +90,18 @@ _MOST_USED = 1023
 """A port's used devices are counted up to this number, so that the sum over a request fits one digit."""
 
 _RIVALS = 4
-"""A way is compared with only this many of the best ways.
+"""``_unbeaten`` compares each way with only this many of the best ways.
 
-Keeping a worse way costs time, but not exactness.
+It may therefore keep a way that could be dropped. That costs time, but does not change the result.
 """
 
 
 class PortUse(NamedTuple):
-    """The numbers of a port's devices that the container has, that it may get, and that it cannot get."""
+    """How the devices of one port are used.
+
+    The container already has ``allocated`` of them, may get ``available`` more, and cannot get the
+    ``used_by_others``.
+    """
 
     port: Port
     allocated: int
@@ -176,7 +182,7 @@ def _fewer_is_better(count: int) -> int:
 
 
 class Matcher:
-    """Finds the best leaders for a container that has ``size`` of them in the end.
+    """Finds the best leaders for a container that will have ``size`` leaders in total.
 
     ``cpu_capacity`` is the number of leaders for which each NUMA node has enough free CPUs. Only
     ``best_followers`` passes ``without_nic``, which turns on the digits that break ties between followers.
@@ -365,8 +371,8 @@ class Matcher:
         for number, per_leader in enumerate(self._per_leader):
             ports = [one for one in followers if one.network == number]
             allocated = sum(one.allocated for one in ports)
-            # Each award is its worth, the number of followers that can earn it, and the number of allocated
-            # followers that already do.
+            # Each award is a tuple of three numbers: its worth, how many followers can earn it, and how many
+            # allocated followers have already earned it.
             awards = [(pair, per_leader * leaders, allocated)]
             if self._root_port_depth in levels:
                 in_use = sum(bool(one.allocated) for one in ports)
@@ -395,7 +401,7 @@ def _total(way: _Way) -> int:
 
 
 def _unbeaten(ways: list[_Way]) -> list[_Way]:
-    """Drop ways that are no better than another, however many devices each network takes in this area."""
+    """Drop each way that another way equals or beats, for any number of followers taken from this area."""
     if len(ways) == 1:
         return ways
     kept: dict[object, _Way] = {}

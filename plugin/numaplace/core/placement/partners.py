@@ -50,7 +50,10 @@ class Follows:
     without_nic: frozenset[str] = frozenset()
     """The leaders' root ports below which the container has no follower yet."""
     with_free_leaders: frozenset[str] = frozenset()
-    """The root ports with free leaders. Later containers will need their NICs, so those lose a tie."""
+    """The root ports that have free leaders.
+
+    Later containers will need the NICs below these root ports, so such NICs lose a tie.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,7 +132,10 @@ def role_of(
 def port_uses_of(
     located: Located, allocated: Ids, available_by_port: Mapping[Port, Ids] | None = None
 ) -> list[PortUse]:
-    """Count the devices of each port that has available or allocated ones, in the order of the available."""
+    """Return a ``PortUse`` for each port that has available or allocated devices.
+
+    The ports keep the order of ``available_by_port``. Ports with only allocated devices come last.
+    """
     allocated_by_port, available = located.by_port(allocated), available_by_port or {}
     port_uses = []
     for port in {**available, **allocated_by_port}:

@@ -1,9 +1,9 @@
 """Picks the devices after their NUMA nodes have been chosen.
 
-The NUMA nodes are used one after another. Within each, the last criteria of ``preference`` decide. They
-prefer distinct ports for a network bond, and leave a free GPU with a free NIC beside it to later pods. They
-then keep linked GPUs together, use few groups, and finally take the device that has been free for the longest
-time.
+The NUMA nodes are used one after another. Within each NUMA node, the last criteria of the module
+``preference`` decide. First, the VFs of a network bond take distinct ports. Next, a free GPU with a free NIC
+beside it is left to later pods. After that, linked GPUs are kept together, and few groups are used. Finally,
+the device that has been free for the longest time is taken.
 
 A *group* is a PF with its VFs, or a GPU with its partitions. A *pool* is a set of available devices. The
 *partners* of GPUs are NICs, and the other way round.
@@ -160,7 +160,10 @@ def pick_at(
     index: DeviceIndex,
     freed_at: Mapping[DeviceId, float],
 ) -> Picked:
-    """Pick one device for each of ``ports``, which may repeat: the one that has been free for the longest."""
+    """Pick one device for each of ``ports``, in which a port may appear several times.
+
+    Within a port, the device that has been free for the longest time is taken first.
+    """
     waiting: dict[Port, list[DeviceId]] = {}
     chosen, equally_good = [], NO_IDS
     for port in ports:
@@ -186,9 +189,9 @@ _Rank = tuple[bool, bool, int, float, float]
 
 @dataclass(slots=True)
 class _Groups:
-    """Picks by links, groups and age, regardless of partners.
+    """Picks devices by their links, their groups and how long they have been free, regardless of partners.
 
-    The container has devices of the ``used`` groups.
+    ``used`` names the groups of which the container already has a device.
     """
 
     index: DeviceIndex
@@ -258,9 +261,10 @@ def _pick_distinct_ports(
 ) -> Picked:
     """Pick one VF of each port, then a second one of each, and so on.
 
-    Several VFs of one resource usually form a bond, which survives a failed link only on distinct ports. That
-    matters more than leaving NICs beside free GPUs to later containers. So the latter only orders the ports
-    within one round, and then the port with more free VFs comes first.
+    Several VFs of one resource usually form a bond, which survives a failed link only if its VFs are on
+    distinct ports. Distinct ports therefore matter more than leaving the NICs beside free GPUs to later
+    containers. Within one round, the ports that later containers need least come first. A tie goes to the
+    port with more free VFs.
     """
     ports = groups.split(pool)
     taken_by_port = Counter(groups.index.group.get(one, one) for one in taken)

@@ -266,9 +266,11 @@ class _Placer:
         """Revise KEP-6007's choice: prefer the fewest free devices that suffice, and then the best links.
 
         Scores are percentages, so idle NUMA nodes with 4 and 2 devices score alike. A pod that requests one
-        device should take the smaller, because only the larger can hold a pod that requests four. For any
-        resource, this breaks a tie of the scores. If the NUMA nodes have different numbers of GPUs, it also
-        overrules the scores, by which the only GPU of a NUMA node would be taken last.
+        device should take the smaller NUMA node, because only the larger can hold a pod that requests four.
+
+        For any resource, this rule breaks a tie between the scores. If the NUMA nodes have different numbers
+        of GPUs, the rule also overrules the scores. By scores alone, the only GPU of a NUMA node would be
+        taken last.
         """
         counts, has_links = self._fitting.counts, bool(self._located.links.tiers)
         beats_score = self._has_unequal_gpus()
@@ -299,8 +301,9 @@ class _Placer:
     def _whole_links(self, mask: int) -> tuple[float, ...]:
         """Measure the links that the container gets on these NUMA nodes, and those that stay free.
 
-        With ``prefer_closest``, the distance of the NUMA nodes ranks between the two. So a container does not
-        span sockets only to leave a link to a later pod.
+        The links that the container gets count most, and the links that stay free count least. With
+        ``prefer_closest``, the distance between the NUMA nodes ranks in between. So a container does not span
+        sockets only to leave a link to a later pod.
         """
         links, available = self._located.links, self._available
         pool = available & NO_IDS.union(*(self._index.on_node[node] for node in nodes_of(mask)))
@@ -346,7 +349,7 @@ class _Placer:
 class _Scorer:
     """Scores sets of NUMA nodes as KEP-6007 does, over the resources that the container requests.
 
-    If those are not known, all resources of the snapshot count.
+    If the container's requests are not known, all resources of the snapshot count.
     """
 
     def __init__(

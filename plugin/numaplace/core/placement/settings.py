@@ -19,7 +19,10 @@ from numaplace.core.topology_manager.pod_overrides import for_pod
 from numaplace.core.topology_manager.weights import Weights
 
 MAX_PREDICTIONS = 2500
-"""Enough to steer 50 requests of 6 resources on 8 NUMA nodes; about 50 ms of work at most."""
+"""The default limit on the predictions of one steering decision.
+
+It is enough to steer 50 requests of 6 resources on 8 NUMA nodes, and takes about 50 ms at most.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +56,9 @@ class PlacementSettings:
     chooser: Chooser = Chooser.NUMAPLACE
     deadline_seconds: float = 0.2
 
-    # For NRI's exclusive mode, in which numaplace assigns CPUs and memory. ``cpu_options`` are named as those
-    # of the kubelet's static CPU policy. ``shared_min`` CPUs of each NUMA node stay shared.
+    # The following fields are for NRI's exclusive mode, in which numaplace assigns CPUs and memory.
+    # ``cpu_options`` have the same names as the options of the kubelet's static CPU policy. ``shared_min``
+    # CPUs of each NUMA node stay in the shared pool.
     policy: PolicyName = PolicyName.BEST_EFFORT
     scope: Scope = Scope.CONTAINER
     pin_memory: bool = False
@@ -62,10 +66,10 @@ class PlacementSettings:
     cpu_options: Mapping[str, str] = field(default_factory=dict)
     shared_min: int | None = None
 
-    # For steering, which withholds the topology of devices so that the kubelet chooses another NUMA node.
-    # With ``trusted``, only the declared ``requests`` are expected to arrive. With ``always``, pods of mixed
-    # sizes are steered too, although one may then take the room that a later one needs. A decision that needs
-    # more than ``max_predictions`` withholds nothing.
+    # The following fields are for steering, which withholds the topology of devices so that the kubelet
+    # chooses another NUMA node. With ``trusted``, only the declared ``requests`` are expected to arrive. With
+    # ``always``, pods of mixed sizes are steered too, although a steered pod may then take the room that a
+    # later pod needs. If a decision needs more than ``max_predictions`` predictions, it withholds nothing.
     requests: tuple[Request, ...] = ()
     trusted: bool = False
     headroom: Headroom = field(default_factory=Headroom)

@@ -1,4 +1,4 @@
-"""Lets a container that needs only GPUs, or only NICs, leave pairs of both to containers that need them.
+"""Keeps pairs of a free GPU and a free NIC intact when a container needs only GPUs, or only NICs.
 
 A free GPU and a free NIC are a *pair* in each *area* that they share: a card, a PCIe switch or a root port.
 Taking a device *costs* a pair if its area has no more free devices than free partners of the other kind. For
@@ -22,9 +22,9 @@ _COSTS = (1, 1, 1000)
 
 
 class Sparing:
-    """Computes the costs of a resource's ``available`` devices while they are taken.
+    """Computes the costs of a resource's ``available`` devices while they are taken one by one.
 
-    ``partners`` are free.
+    ``partners`` counts the free devices of the other kind at each site.
     """
 
     def __init__(self, available: Sites, partners: Sites) -> None:
@@ -32,7 +32,10 @@ class Sparing:
         self._left = _by_area(available)
 
     def cheapest(self, sites: Iterable[Site]) -> dict[Site, float]:
-        """Return the sites with the lowest cost, each with the number of devices to take before it rises."""
+        """Return the sites with the lowest cost.
+
+        Each site maps to the number of devices that can be taken there before the cost rises.
+        """
         costs = {site: self._cost(site) for site in sites}
         least = min(cost for cost, _ in costs.values())
         return {site: same_cost_count for site, (cost, same_cost_count) in costs.items() if cost == least}

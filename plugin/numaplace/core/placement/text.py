@@ -32,7 +32,10 @@ BEST_MASK = {
     Near.LINKED_GPUS: "{} keeps the most linked GPUs together",
     Near.CPUS: "{} has the most free CPUs for the container",
 }
-"""The sentence if the devices' positions decided the NUMA nodes, which replace the braces."""
+"""The sentence for the case that the devices' positions decided the choice of NUMA nodes.
+
+The chosen NUMA nodes replace the braces.
+"""
 
 
 def numa_text(mask: int | None) -> str:

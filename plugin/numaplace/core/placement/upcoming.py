@@ -104,8 +104,8 @@ def predicted_offer(
 def _affinity(request: DeviceRequest, node: NodeFacts) -> int:
     """Return the mask of the NUMA nodes that the Topology Manager has chosen; 0 if the call shows none.
 
-    The call shows them if its available devices leave out the free devices of other NUMA nodes. It also shows
-    them by must-include devices that do not come from an init container.
+    A call reveals those NUMA nodes in one of two ways. Its available devices may leave out the free devices
+    of other NUMA nodes. Or it may have must-include devices that do not come from an init container.
     """
     if request.affinity is not None:
         return request.affinity

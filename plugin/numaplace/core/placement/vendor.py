@@ -4,9 +4,9 @@ The plugin knows things that its device list does not show: links between GPUs, 
 the card that its own scheduler has reserved. With ``vendor_first``, it therefore gets all available devices,
 in an order that makes it break its ties as numaplace prefers.
 
-Some plugins ignore the order. They are called again with only numaplace's best devices, but only if that
-cannot harm the container: it requests one whole device, the devices have no links, or numaplace's GPUs have
-as many XGMI links as the plugin's.
+Some plugins ignore the order. Such a plugin is called again with only numaplace's best devices, but only if
+that cannot harm the container. It is harmless in three cases: the container requests one whole device, the
+devices have no links, or numaplace's GPUs have as many XGMI links as the plugin's GPUs.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ from numaplace.core.placement.order import preference_order
 from numaplace.core.placement.reasons import Placement, VendorChoice
 
 Response = Sequence[DeviceId] | VendorChoice | None
-"""The plugin's unchecked ids, or why there are none; ``None`` if it has no preference."""
+"""The device ids that the plugin returned, not yet validated, or the reason why the call failed.
+
+It is ``None`` if the plugin has no preference.
+"""
 
 Steps = Generator[PreferredCall, Response, Placement]
 """Yields each call to a vendor plugin, receives the response, and returns the placement."""
@@ -83,7 +86,10 @@ def _narrowed_call(placement: Placement, call: PreferredCall, index: DeviceIndex
 
 
 def _accept(placement: Placement, call: PreferredCall, response: Response, index: DeviceIndex) -> Placement:
-    """Use the response as the kubelet would: ignore ids that were not available, and fill up a short one."""
+    """Apply the plugin's response as the kubelet would.
+
+    Ids that were not available are ignored. If too few ids remain, numaplace's own choice supplies the rest.
+    """
     if response is None:
         return placement
     if isinstance(response, VendorChoice):

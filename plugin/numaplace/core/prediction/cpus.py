@@ -17,7 +17,7 @@ from numaplace.core.topology_manager.hint import ANY_NODE
 from numaplace.util.errors import AllocationError
 
 MOST_DISTRIBUTED_NODES = 8
-"""The most NUMA nodes for which CPUs are predicted under ``distribute-cpus-across-numa``.
+"""The largest number of NUMA nodes for which CPUs are predicted under ``distribute-cpus-across-numa``.
 
 With that option, the CPU manager tries all sets of NUMA nodes, and for each set all subsets that could
 provide the remainder. That takes a few milliseconds on 8 nodes, hundreds on 16, and practically forever on

@@ -120,8 +120,8 @@ class Forecast:
     def worse(self, unit: Request, withheld: Withheld) -> Harm | None:
         """Return how withholding harms the request, or ``None`` if it does not.
 
-        This also checks kubelets before 1.36. Their preferred device hints are the same, but the others may
-        differ, which matters under ``best-effort``.
+        This also checks the behavior of kubelets before 1.36. Those kubelets give the same preferred device
+        hints, but their non-preferred hints may differ, which matters under ``best-effort``.
         """
         found = harm(self.outcome(unit, withheld), instead_of=self.outcome(unit))
         if found is not None or self._node.policy != PolicyName.BEST_EFFORT:

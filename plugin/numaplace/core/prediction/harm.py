@@ -41,10 +41,11 @@ class Harm(StrEnum):
 
 
 def harm(outcome: Prediction, *, instead_of: Prediction) -> Harm | None:
-    """Return how ``outcome`` is worse, ``None`` if it is not.
+    """Return how ``outcome`` is worse than ``instead_of``, or ``None`` if it is not worse.
 
-    It must have the same verdict. If admitted, its mask must be no wider, be preferred if the other one is,
-    and supply at least as much of each resource.
+    To be no worse, ``outcome`` must have the same verdict. If the request is admitted, the mask of
+    ``outcome`` must also be no wider, must be preferred if the mask of ``instead_of`` is, and must supply at
+    least as much of each resource.
     """
     before = instead_of
     if outcome.admitted != before.admitted:

@@ -76,8 +76,9 @@ def cpu_policy_from(
 ) -> CpuPolicy | None:
     """Return the CPU manager's policy, with the reserved CPUs derived from ``allocatable``.
 
-    Under the static policy, ``allocatable.cpus`` are all CPUs except the reserved ones. Under ``none``, they
-    are empty. The result is ``None`` if they contradict ``static``, or give no valid reservation.
+    Under the static policy, ``allocatable.cpus`` are all CPUs except the reserved ones. Under ``none``, that
+    set is empty. The result is ``None`` if ``allocatable.cpus`` contradicts ``static``, or implies no valid
+    reservation.
     """
     if static != bool(allocatable.cpus):
         return None
@@ -107,8 +108,8 @@ def memory_policy_from(
         size = block.size_bytes
         tables[block.nodes[0]][block.type] = MemoryTable(total=size, allocatable=size, free=size)
     if static and len(tables) > MAX_NUMA_NODES:
-        # No kubelet handles that many NUMA nodes, so this is nri.memory. Keep only the few nodes that have
-        # memory to assign.
+        # No kubelet handles that many NUMA nodes, so it must be numaplace that assigns the memory
+        # (nri.memory). Keep only the few NUMA nodes that have memory to assign.
         part = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items() if found})
         return PartialMemoryPolicy(part, capacity_of(part))
     machine = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items()})

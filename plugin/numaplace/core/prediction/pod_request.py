@@ -13,7 +13,11 @@ from numaplace.core.prediction.request import Request
 
 
 def request_of(pod: Pod, scope: Scope) -> Request:
-    """Return what a pod requests, as the Topology Manager counts it: at once, or container by container."""
+    """Return what a pod requests, as the Topology Manager counts it under the scope.
+
+    Under the scope ``pod``, a pod with init containers becomes a single request for the most that it needs at
+    one time. Otherwise each container keeps its own request.
+    """
     if scope is Scope.POD and pod.init_containers:
         return _without_empty(Request.of(amounts_of(pod, None)))
     return _without_empty(Request.of(*(amounts_of(pod, container) for container in pod.in_order)))

@@ -105,7 +105,11 @@ def _load(manager: DeviceManager, resource: ResourceName, groups: DeviceGroups, 
 
 @lru_cache(maxsize=16)
 def _hardware(groups: DeviceGroups) -> DeviceTable:
-    """Return devices with true topology. They seldom change, and each binding loads several kubelets."""
+    """Return the devices of these groups with their true topology.
+
+    The result is cached, because the devices seldom change, and each binding of a pod creates several
+    ``LoadedKubelet`` objects.
+    """
     return DeviceTable.of(
         Device(id_, nodes_of(group.mask), healthy=number < group.healthy)
         for group in groups

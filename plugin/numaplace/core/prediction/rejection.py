@@ -31,9 +31,10 @@ ByMask = Mapping[int, int]
 class Need:
     """One requested resource, in whole CPUs, bytes or devices.
 
-    ``fits`` are the masks of the resource's preferred hints, or ``None`` if it gave no hints. ``capacity``
-    determines how many NUMA nodes are preferred, so it includes reserved CPUs. ``free`` is the amount that
-    was available to the container. These two are empty if they are not known.
+    ``fits`` holds the masks of the resource's preferred hints, or is ``None`` if the resource gave no hints.
+    ``free`` is the amount that was available to the container. ``capacity`` includes the reserved CPUs,
+    because they count when the kubelet determines the preferred number of NUMA nodes. ``free`` and
+    ``capacity`` are empty if they are not known.
     """
 
     resource: ResourceName
@@ -96,7 +97,10 @@ class Rejection:
 
 
 def rejection_of(outcome: Outcome, pod: Pod, managers: LoadedKubelet | None = None) -> Rejection:
-    """Describe a rejected admission. ``managers``, as that admission left them, supply the free amounts."""
+    """Describe a rejected admission.
+
+    The free amounts are read from ``managers``, which must be in the state in which the admission failed.
+    """
     error = outcome.error
     hints: dict[ResourceName, Sequence[Hint] | None] = {}
     if error is None:
@@ -216,12 +220,13 @@ def clause(rejection: Rejection) -> str:
         )
         return f"for {subject}, {rejection.error}{amounts}"
     hinted = [need for need in rejection.needs if need.fits is not None]
-    # The failing resource first: one that fits nowhere, else the one that needs the most NUMA nodes.
+    # Name the failing resource first. That is a resource that fits nowhere, or else the resource that needs
+    # the most NUMA nodes.
     hinted.sort(key=lambda need: width(need.fits[0]) if need.fits else math.inf, reverse=True)
     places = ", ".join(f"{_requested(need)} {_fits(need)}" for need in hinted)
     if (reuse := rejection.reuse) is None:
         return f"for {subject} {places}"
-    # The cause comes first, because the gate cuts a long denial.
+    # The cause comes first, because numaplace's admission webhook (the gate) truncates a long denial message.
     return (
         f"{subject} must reuse the {listed(reuse.resources)} of {init_containers_text(reuse.containers)}"
         f" on NUMA {numa_text(reuse.mask)}, so {places}"

@@ -4,8 +4,8 @@ A request comes from the configuration, or from a pod that was seen on the node.
 
 To predict its admission, a request is turned into a pod without init containers. If the request has CPUs or
 memory, that pod is Guaranteed; otherwise it requests only devices. A Guaranteed container needs both CPU and
-memory, so missing memory counts as one byte, and missing CPUs as a fraction of one. A configured request
-should therefore name everything that its pods request.
+memory. So if the request has no memory, the container gets one byte, and if it has no CPUs, the container
+gets one millicore. A configured request should therefore name everything that its pods request.
 """
 
 from __future__ import annotations

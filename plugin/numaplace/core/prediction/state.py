@@ -99,10 +99,10 @@ def state_of(
 
     ``cpu`` and ``memory`` are the policies of this kubelet (``KubeletModel``).
 
-    The snapshot lacks the free, unhealthy devices of resources that numaplace does not serve. Those count for
-    the number of NUMA nodes that the kubelet prefers, but the omission is harmless. If the kubelet admits a
-    request, it uses devices that the snapshot has, so the prediction is right. If it rejects a request that
-    seems to fit, it does so whatever topology is withheld.
+    The snapshot lacks the free but unhealthy devices of resources that numaplace does not serve. The kubelet
+    counts such devices when it determines the preferred number of NUMA nodes, but omitting them is harmless.
+    If the kubelet admits a request, it uses devices that the snapshot has, so the prediction is right. If the
+    kubelet rejects a request that seems to fit, it would do so whichever topology steering withholds.
     """
     try:
         _check_no_pod_level(snapshot.pods)
@@ -206,7 +206,10 @@ def _memory_state(snapshot: Snapshot, policy: MemoryPolicy) -> MemoryState:
 
 
 def _merged_blocks(held: Iterable[tuple[MemoryBlock, ...]]) -> Iterator[tuple[MemoryBlock, int]]:
-    """Yield one block for each set of NUMA nodes and type, narrow first, and how many it stands for."""
+    """Merge the blocks that have the same NUMA nodes and type.
+
+    Yield each merged block with the number of blocks that it stands for, those on fewer NUMA nodes first.
+    """
     sizes: dict[tuple[int, tuple[int, ...], ResourceName], list[int]] = {}
     for of_container in held:
         for block in of_container:

@@ -1,4 +1,4 @@
-"""The range of resources that init containers may hold. PodResources never lists them.
+"""Estimates the least and the most that init containers may hold, which PodResources never lists.
 
 Devices and CPUs that no later container reuses stay allocated until the pod terminates (``devicesToReuse``,
 ``updateCPUsToReuse``). Memory is released when the next container starts (``memorymanager.AddContainer``),
@@ -47,7 +47,8 @@ def unseen_of(
         if not is_memory(resource):
             least = most = _not_reused((is_init, amount) for is_init, _, amount in uses)
             if resource == CPU:
-                # The CPU manager does not prefer reusable CPUs. Only an equal request gets the same ones.
+                # The CPU manager does not prefer reusable CPUs. The next container is sure to get the same
+                # CPUs only if it requests the same number.
                 pairs = zip_longest(uses, (amount for _, _, amount in uses[1:]))
                 most = sum(
                     amount for (is_init, _, amount), next_amount in pairs if is_init and amount != next_amount

@@ -28,9 +28,12 @@ from numaplace.core.topology_manager.policy import PolicyResult
 class PodPrediction:
     """The predicted admission of a pod.
 
-    ``units`` are the Topology Manager's decisions by container; under the scope ``pod``, the only key is
-    empty. ``certain`` is false if a decision follows a container whose devices may come from several NUMA
-    nodes, because the device plugin then chooses how many come from each.
+    ``units`` has the Topology Manager's decision for each container, by the container's name. Under the scope
+    ``pod``, it has a single decision, whose key is the empty string.
+
+    ``certain`` is false if a decision comes after a container whose devices may come from several NUMA nodes.
+    The device plugin then chooses how many devices come from each NUMA node, which can change that later
+    decision.
     """
 
     rejection: Rejection | None = None
@@ -48,14 +51,20 @@ class PodPrediction:
 
     @property
     def cause(self) -> str:
-        """The rejection in one clause. ``cause.explain_pod`` adds the pods in the way and advice."""
+        """The rejection in one clause.
+
+        ``core.explain.cause.explain_pod`` also names the pods that are in the way, and gives advice.
+        """
         return "" if self.rejection is None else f"{self.reason}: {clause(self.rejection)}"
 
 
 def predict_pod(
     node: KubeletModel, state: ManagersState, pod: Pod, *, merge: Merge | None = None
 ) -> PodPrediction:
-    """Return what the kubelet does with the pod if no topology is withheld. Its policies must be known."""
+    """Return what the kubelet does with the pod if no topology is withheld.
+
+    The kubelet's policies in ``node`` must be known, that is, not ``None``.
+    """
     managers = LoadedKubelet(node, state, merge=merge)
     return prediction_of(managers.admit_once(pod), pod, managers)
 
@@ -80,10 +89,11 @@ def prediction_of(outcome: Outcome, pod: Pod, managers: LoadedKubelet | None = N
 def state_after(
     node: KubeletModel, state: ManagersState, managers: LoadedKubelet, pod: Pod, prediction: PodPrediction
 ) -> ManagersState | None:
-    """Return the state after ``managers`` admitted the pod, or ``None`` if the real kubelet's may differ.
+    """Return the state after ``managers`` admitted the pod, or ``None`` if that state is uncertain.
 
-    It may differ where a device plugin chooses among several NUMA nodes. The init containers' CPUs and memory
-    become a range (``unseen``), as in a state that is rebuilt from PodResources.
+    The real kubelet's state may differ from the prediction if a device plugin chooses among several NUMA
+    nodes. The CPUs and memory of init containers are recorded as a range of possible amounts (``unseen``), as
+    in a state that is rebuilt from PodResources.
     """
     units = prediction.units.values()
     if (
@@ -118,7 +128,10 @@ def state_after(
 def holds_at_worst(
     node: KubeletModel, state: ManagersState, pod: Pod, prediction: PodPrediction, *, merge: Merge
 ) -> bool:
-    """Return whether the predicted NUMA nodes stay possible, even if init containers hold all they may."""
+    """Return whether the predicted NUMA nodes stay possible in the worst case.
+
+    In the worst case, init containers hold all the amounts that ``state.unseen`` allows.
+    """
     if not state.unseen:
         return True
     units, missed = iter(prediction.units.values()), []
