@@ -1,9 +1,11 @@
 """The state machine for attaching to a device plugin and leaving it. ``advance`` is the only transition.
 
 To *attach* is to register as a newer endpoint of a resource that a vendor's plugin already serves, so that
-the kubelet calls numaplace instead. From 1.37 the kubelet returns to the plugin when numaplace disconnects,
-so numaplace only registers and stops. An older kubelet never returns. For each resource it has an *endpoint*,
-which it calls, and a *current client* (``plugin/v1beta1/handler.go``):
+the kubelet calls numaplace instead of the plugin.
+
+From 1.37, the kubelet returns to the plugin when numaplace disconnects, so numaplace only has to register and
+later to stop. An older kubelet never returns. For each resource, it keeps an *endpoint*, which it calls, and
+a *current client* (``plugin/v1beta1/handler.go``). They follow these rules:
 
 - A registration makes its socket the current client at once, and the endpoint when the socket has responded
   to GetDevicePluginOptions. Earlier ListAndWatch streams stay open, and their lists still count.
@@ -22,15 +24,19 @@ GetDevicePluginOptions:
     ACCEPTING         the plugin            numaplace            none
     after any exit    the plugin            the plugin           none
 
-A kill after any of these steps leaves the devices healthy, and the plugin reachable. The price is that the
-kubelet misses the plugin's exit. A *record* on the node says so, and while it exists, a daemon watches the
-plugin and reports its exit. A record is *abandoned* when no attached daemon holds its lock. A *visit* to such
-a record compares it with the node, and corrects the kubelet's devices if necessary.
+If the daemon is killed after any of these steps, the devices stay healthy and the plugin stays reachable. The
+drawback is that a kubelet without a current client does not notice when the plugin exits. numaplace therefore
+keeps a *record* on the node for each resource in this state. While the record exists, a daemon watches the
+plugin, and reports the plugin's exit to the kubelet.
 
-The last daemon *hands the resource back* instead: it registers the plugin's socket, which makes the plugin
-the current client again. That opens a further stream. NVIDIA's plugin sends each list on one of its streams,
-so the kubelet could then apply an older list last, and keep a failed GPU. For that reason numaplace hands a
-resource back only if no daemon will watch, or if the kubelet has lost the plugin's devices.
+A record is *abandoned* when no attached daemon holds its lock. In a *visit* to an abandoned record, a process
+compares the record with the node, and corrects the kubelet's devices if necessary.
+
+If no daemon will watch the plugin afterwards, the last daemon *hands the resource back*. It registers the
+plugin's socket, which makes the plugin the current client again. This registration opens a further
+ListAndWatch stream. NVIDIA's plugin sends each device list on only one of its streams, so the kubelet could
+then apply an older list last, and keep a failed GPU. For that reason numaplace hands a resource back only if
+no daemon will watch, or if the kubelet has lost the plugin's devices.
 """
 
 from __future__ import annotations
@@ -39,9 +45,10 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 MAX_INSPECTIONS = 6
-"""The limit on inspections, because a plugin in a crash loop may never become steady.
+"""The maximum number of inspections in one visit.
 
-The record then stays for the next visit.
+A plugin in a crash loop may never become steady (see ``Phase``). When the limit is reached, the record stays
+for the next visit.
 """
 
 
@@ -67,7 +74,10 @@ class Phase(Enum):
     ATTACHED = auto()
     """Forward calls. The outcome is a ``Cause``."""
     YIELDING = auto()
-    """Clear the current client. It is now a second plugin, which a kill of the daemon would disconnect."""
+    """Clear the current client, which is now a second plugin.
+
+    Otherwise the kubelet would disconnect that plugin if the daemon were killed.
+    """
     AWAITING_RESTART = auto()
     """Wait until the plugin is steady, because it must not register between the next two phases."""
     CLEARING_AGAIN = auto()
@@ -76,7 +86,10 @@ class Phase(Enum):
     STOPPING = auto()
     """Finish the pending calls, and stop the server."""
     INSPECTING = auto()
-    """The outcome is an ``Inspection``. A process that finds an abandoned record begins here."""
+    """Compare the record with the node. The outcome is an ``Inspection``.
+
+    A process that finds an abandoned record begins in this phase.
+    """
     WAITING = auto()
     """Wait until the plugin is steady."""
     REPORTING_EXIT = auto()
@@ -99,7 +112,10 @@ class Cause(Enum):
     """An event that ends the phase ATTACHED."""
 
     LEAVE = auto()
-    """Any other reason to leave. The later inspection either detects it, or does not depend on it."""
+    """numaplace leaves for a reason that is not listed below.
+
+    The reason need not be stored: the later inspection either detects it, or does not depend on it.
+    """
     DISCONNECTED = auto()
     """The plugin's stream to the kubelet has ended, although its socket may still respond."""
     REDIRECTED = auto()
@@ -138,7 +154,7 @@ class Inspection:
     devices: Devices
     has_second_plugin: bool
     has_started_since_visit: bool = False
-    """The plugin has started after an earlier visit, and so after the current client was last cleared."""
+    """The plugin started after an earlier visit, so it started after the current client was last cleared."""
 
 
 Outcome = Result | Cause | Inspection
@@ -150,7 +166,10 @@ class State:
 
     phase: Phase
     uses_link: bool
-    """False from kubelet 1.37, and for a record of version 0.6.0."""
+    """Whether numaplace registers a symbolic link.
+
+    It is false for kubelets from 1.37, and for a record that numaplace 0.6.0 wrote.
+    """
     is_last: bool = False
     """No daemon will watch the plugin after this process."""
     has_record: bool = False
@@ -262,8 +281,8 @@ def _remedy(state: State, found: Inspection) -> Phase:
     is_disconnected = state.cause is Cause.DISCONNECTED and found.plugin is Plugin.SAME
     if found.plugin is Plugin.GONE or is_disconnected:
         return Phase.FORGETTING if found.devices is Devices.NONE else Phase.REPORTING_EXIT
-    # The restarted plugin's own registration has made it the current client, unless a failed remedy has
-    # cleared that since.
+    # A restarted plugin has registered itself, which made it the current client. That no longer holds if a
+    # failed remedy has cleared the current client since.
     if found.has_started_since_visit and found.devices is not Devices.NONE and not state.failures:
         return Phase.FORGETTING if found.is_steady else Phase.WAITING
     # If the plugin has not restarted, device ids that the record lacks come from a second plugin that has
@@ -277,7 +296,8 @@ def _remedy(state: State, found: Inspection) -> Phase:
 def _for_record_without_link(found: Inspection) -> Phase:
     """Return the next phase for a record of version 0.6.0.
 
-    That version wrote records on all kubelets, but a kill of it made the devices unhealthy only before 1.37.
+    numaplace 0.6.0 wrote records for every kubelet version. But killing that daemon made the devices
+    unhealthy only on kubelets before 1.37.
     """
     if found.plugin is not Plugin.SAME or found.has_second_plugin:
         return Phase.FORGETTING

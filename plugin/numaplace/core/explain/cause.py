@@ -1,8 +1,8 @@
 """Why a node admits or rejects a pod, and the smallest changes that would get it admitted.
 
-``explain_pod`` is the one source for ``explain``, ``fit``, the gate's denial and the Event. The modules
-``resize`` and ``evictions`` propose changes by counting free resources. A change is advised only if the model
-of the kubelet admits the pod with it.
+The commands ``explain`` and ``fit``, the gate's denial message and the pod's Event all get their explanation
+from ``explain_pod``. The modules ``resize`` and ``evictions`` propose changes by counting free resources. A
+change is advised only if the model of the kubelet admits the pod with that change.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from numaplace.core.topology_manager.options import PolicyName
 
 MAX_CONTAINERS = 64
 MAX_TRIALS = 300
-"""Bounds the admissions in the model for one pod."""
+"""The maximum number of trial admissions that the model of the kubelet runs to explain one pod."""
 
 MAX_PROPOSALS = 4
 MAX_SUBSETS = 40
@@ -53,8 +53,9 @@ MAX_SUBSETS = 40
 class KnownNode:
     """A node's resource managers and their allocations.
 
-    ``requests`` are those of all pods, in thousandths of a CPU and bytes; their sum must fit ``allocatable``.
-    ``hidden`` is true if init containers keep CPUs or devices that the view does not show.
+    ``requests`` holds the requests of every pod on the node, with CPU in millicores and memory in bytes. The
+    sum of the requests must not exceed ``allocatable``. ``hidden`` is true if init containers keep CPUs or
+    devices that ``view`` does not show.
     """
 
     model: KubeletModel
@@ -65,7 +66,10 @@ class KnownNode:
 
     @classmethod
     def of(cls, model: KubeletModel, view: NodeView, specs: Mapping[PodKey, Pod]) -> KnownNode:
-        """Add what follows from the pods' specs. Only a static manager shows what is allocatable."""
+        """Build a ``KnownNode``, and derive the pods' requests and ``hidden`` from the pods' specs.
+
+        The allocatable CPU or memory is known only if the kubelet's manager for it has the static policy.
+        """
         requests = {
             key: {
                 name: amount
@@ -123,17 +127,23 @@ class MemoryTie:
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """The verdict for a pod. Without a ``prediction``, ``unknown`` is a clause that says why.
+    """The verdict for a pod: whether the node admits it, why not, and which changes would help.
 
-    ``shared`` says for each container without exclusive CPUs why it has none. ``doubts`` are clauses that
-    name facts which the model cannot see; if there are any, no change is advised.
+    If no ``prediction`` could be made, ``unknown`` is a clause that says why. ``shared`` maps each container
+    without exclusive CPUs to the reason why it has none. ``doubts`` are clauses that name facts which the
+    model cannot see. If there are any doubts, no change is advised.
 
-    Each of ``resize``, ``without_init``, ``evict``, ``policy`` and ``pod_scope`` alone gets the pod admitted.
-    ``without_init`` names init containers to remove, and ``evict`` has the allocations of each pod to evict.
-    ``too_large`` is true if no eviction can help.
+    Each of the following changes is enough by itself to get the pod admitted:
 
-    ``exceeded`` are the resources for which all pods together request more than the node has. ``absent`` are
-    those of them that the node does not have at all.
+    - ``resize`` lists new amounts for the pod's containers.
+    - ``without_init`` names init containers to remove.
+    - ``evict`` maps each pod to evict to its allocations.
+    - ``policy`` is another Topology Manager policy for the node.
+    - ``pod_scope`` is true if the Topology Manager scope ``pod`` would help.
+
+    ``too_large`` is true if no eviction can help. ``exceeded`` lists the resources of which all pods together
+    request more than the node has. ``absent`` lists the exceeded resources that the node does not have at
+    all.
     """
 
     pod: Pod
@@ -190,7 +200,7 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
     cause = replace(cause, tie=_memory_tie(node, search.snapshot, rejection))
     if doubts:
         return cause
-    # A rejection with ``reuse`` names its init containers itself.
+    # If the rejection has ``reuse``, it already names the init containers that cause it.
     without_init = () if rejection.reuse else search.without_init(state, rejection)
     pod_scope = (
         bool(rejection.reuse or without_init)
@@ -216,7 +226,10 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
 
 
 def _under_nri(cause: Cause, node: KubeletModel, state: ManagersState) -> Cause:
-    """Apply numaplace's own rules: it can reject only in GetPreferredAllocation, under a strict policy."""
+    """Correct the verdict for a node on which numaplace assigns the CPUs through NRI.
+
+    On such a node, numaplace can reject a pod only in GetPreferredAllocation, and only under a strict policy.
+    """
     pod, prediction = cause.pod, cause.prediction
     if prediction is None or prediction.rejection is None:
         return cause
@@ -233,12 +246,12 @@ def _under_nri(cause: Cause, node: KubeletModel, state: ManagersState) -> Cause:
 
 
 class _Search:
-    """Tries changes in the model, within the limits."""
+    """Tries changes in the model of the kubelet, until ``MAX_TRIALS`` is reached or ``proceed`` is false."""
 
     def __init__(self, known: KnownNode, pod: Pod, proceed: Callable[[], bool]) -> None:
         self._known, self._node, self._pod = known, known.model, pod
-        # Ignore allocated devices that no List shows: they may be those of the rejected pod's own earlier
-        # containers.
+        # Ignore allocated devices that no PodResources List response shows. They may belong to earlier
+        # containers of the rejected pod itself.
         self._view = replace(known.view, granted={})
         self._proceed = proceed
         self._trials_left = MAX_TRIALS
@@ -269,7 +282,9 @@ class _Search:
         return found is not None and self._verified(found, self._node)
 
     def without_init(self, state: ManagersState, rejection: Rejection) -> tuple[str, ...]:
-        """Return init containers without which the pod is admitted, unless the rejection names one already.
+        """Return init containers whose removal gets the pod admitted.
+
+        The result is empty if the rejected container is itself an init container.
 
         For example, under the scope ``pod``, the largest init container can set the whole pod's request.
         """
@@ -290,7 +305,10 @@ class _Search:
         return tuple(names) if self._trials_left >= 0 else ()
 
     def resize(self, state: ManagersState, pod: Pod, rejection: Rejection) -> Pod | None:
-        """Return the pod with requests that are admitted. Later containers may have to change, too."""
+        """Return the pod with changed requests that the node admits, or ``None`` if none are found.
+
+        The requests of containers after the rejected container may have to change, too.
+        """
         proposals = resized_pods(
             self._node,
             pod,
@@ -369,7 +387,10 @@ def _blocking_memory(snapshot: Snapshot, mask: int) -> Iterator[tuple[PodKey, in
 
 
 def _memory_tie(node: KubeletModel, snapshot: Snapshot, rejection: Rejection) -> MemoryTie | None:
-    """If memory fits nowhere, return the narrowest mask with enough free but unusable memory."""
+    """Return the narrowest mask whose free memory would suffice, but is blocked by other allocations.
+
+    Return ``None`` if there is no such mask, or if memory is not a cause of the rejection.
+    """
     memory = [need for need in rejection.needs if is_memory(need.resource)]
     blamed = (need.resource in rejection.failed if rejection.error else need.fits == () for need in memory)
     if not any(blamed) or len(node.topology.nodes) > MAX_NUMA_NODES:

@@ -1,4 +1,7 @@
-"""A ``Cause`` as sentences. With ``private``, no pod of another namespace is named."""
+"""Formats a ``Cause`` as sentences.
+
+If a function is called with ``private``, its text names no pod of another namespace.
+"""
 
 from __future__ import annotations
 
@@ -39,14 +42,14 @@ def why_rejected(cause: Cause, *, private: bool = False) -> Iterator[str]:
 
 
 def caveats(cause: Cause) -> Iterator[str]:
-    """Yield what the model cannot see."""
+    """Yield a sentence for each fact that the model of the kubelet cannot see."""
     if cause.prediction is not None and not cause.prediction.certain:
         yield "The result may depend on the devices that a device plugin chooses for an earlier container."
     yield from (f"Note: {doubt}." for doubt in cause.doubts)
 
 
 def would_help(cause: Cause) -> Iterator[str]:
-    """Yield each verified change, for a reader who may see the whole node."""
+    """Yield a sentence for each change that gets the pod admitted. It may name pods of any namespace."""
     yield from _changes(cause, private=False)
     if cause.policy is not None:
         yield f"It would be admitted under the policy {cause.policy}."

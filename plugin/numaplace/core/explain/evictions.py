@@ -46,11 +46,18 @@ def held_by(snapshot: Snapshot, pods: Sequence[PodKey]) -> Mapping[PodKey, Amoun
 
 
 Places = Mapping[ResourceName, int]
-"""The mask of the NUMA nodes that a resource is to come from; 0 if its devices have no NUMA node."""
+"""Maps each resource to the mask of the NUMA nodes that it should come from.
+
+The mask is 0 if the resource's devices have no NUMA node.
+"""
 
 
 def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodKey, ...]]:
-    """Return sets of pods whose eviction frees enough, sorted by size and then by what they hold."""
+    """Return sets of pods whose eviction frees enough resources for the request ``total``.
+
+    Sets with fewer pods come first. Among sets of equal size, the set that holds less of the node comes
+    first. ``_places`` explains ``spread``.
+    """
     holding = (
         pod for pod in now.pods if any(one.devices or one.cpus or one.memory for one in pod.containers)
     )
@@ -98,8 +105,8 @@ def _pods_to_evict(
 def _blocks_memory(held: Iterable[Held], places: Places) -> bool:
     """Return whether a pod has memory on a set of NUMA nodes that overlaps the wanted set, but differs.
 
-    Until that pod is gone, the kubelet allocates memory of these NUMA nodes only as the pod's set
-    (``policy_static.go``).
+    Until that pod is gone, the memory manager allocates from these NUMA nodes only to containers that use
+    exactly the same set as that pod (``policy_static.go``).
     """
     return any(
         mask & places[name] and mask != places[name]
@@ -109,11 +116,12 @@ def _blocks_memory(held: Iterable[Held], places: Places) -> bool:
 
 
 def _places(now: Snapshot, total: Amounts, *, spread: bool) -> Iterator[Places]:
-    """Yield where the resources may come from: each from as few NUMA nodes as have the capacity for it.
+    """Yield each choice of NUMA nodes that the resources may come from.
 
-    The resource that needs the most NUMA nodes gives the candidates. Each other resource takes the subset of
-    a candidate on which most of it is free. With ``spread``, all resources come from the whole candidate,
-    which is the Topology Manager's affinity.
+    Each resource comes from as few NUMA nodes as have the capacity for it. The candidates are the sets of
+    NUMA nodes that can hold the resource that needs the most NUMA nodes. Within a candidate, each other
+    resource takes the subset on which most of that resource is free. With ``spread``, all resources come from
+    the whole candidate instead, which then stands for the Topology Manager's affinity.
     """
     anywhere = {
         name: 0
@@ -225,7 +233,7 @@ def _lower_bound(useful: Sequence[Holder], lacking: Amounts) -> int:
 
 
 def _without_equals(useful: Sequence[Holder], *, keep: int) -> list[Holder]:
-    """Of the pods that free equal amounts, return only the ``keep`` with the lowest weight."""
+    """Drop interchangeable pods: among pods that free equal amounts, keep the ``keep`` lightest pods."""
     seen: dict[tuple[int, ...], int] = {}
     kept = []
     for one in useful:

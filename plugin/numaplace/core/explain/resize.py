@@ -1,6 +1,6 @@
-"""Proposes requests that are close to a rejected one and fit the free resources.
+"""Proposes new requests for a rejected pod that fit the free resources and differ little from its own.
 
-This module only counts. ``cause`` checks each proposal in the model of the kubelet.
+This module only counts free resources. The module ``cause`` checks each proposal in the model of the kubelet.
 """
 
 from __future__ import annotations
@@ -56,10 +56,11 @@ def _masks(node: KubeletModel) -> list[int]:
 
 
 def _fitted(node: KubeletModel, needs: Sequence[Need], mask: int) -> Amounts:
-    """Return the nearest amounts that are free on the mask; empty if there are none.
+    """Return the amounts closest to ``needs`` that are free on the mask; empty if there are none.
 
     Under ``restricted``, each amount must also exceed the capacity of any narrower mask, or the kubelet would
-    prefer fewer NUMA nodes for it. Memory and hugepages share their hints, so only one of them has to.
+    prefer fewer NUMA nodes for it. Memory and hugepages share their hints, so it is enough if one of the two
+    exceeds that capacity.
     """
     narrower = width(mask) - 1 if node.refuses else 0
     wide_memory = any(is_memory(need.resource) and need.amount > need.capacity_of(narrower) for need in needs)
@@ -90,7 +91,11 @@ def _step(node: KubeletModel, resource: ResourceName) -> int:
 
 
 def _with_amount(node: KubeletModel, pod: Pod, container: str, resource: ResourceName, *, to: int) -> Pod:
-    """Set a container's amount or, for an empty name, the pod's total; large containers change first."""
+    """Return the pod with a container's request and limit of the resource set to the amount ``to``.
+
+    If ``container`` is empty, ``to`` is the pod's total instead, and the largest containers are changed
+    first.
+    """
     unit, step = 1000 if resource == CPU else 1, _step(node, resource)
     sizes = {
         one.name: one.whole_cpus if resource == CPU else one.requests.get(resource, 0) for one in pod.in_order

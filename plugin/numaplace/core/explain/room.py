@@ -48,11 +48,13 @@ _UNALIGNED = f"its policy (none) takes CPUs or memory from other NUMA nodes; {AL
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """The ``mask`` of the NUMA nodes that would hold the request after evicting the pods ``leaving``.
+    """The NUMA nodes (``mask``) that would hold the request after the pods in ``leaving`` are evicted.
 
-    The mask is 0 if nothing helps, or if that is not ``known``; ``problem`` is a clause that says why.
-    ``uncounted`` are the requested resources that no manager of this node pins. ``alternative`` is a
-    clause on a remedy that needs no eviction.
+    The mask is 0 if nothing helps, or if the answer is unknown, in which case ``known`` is false. In both
+    cases ``problem`` is a clause that says why.
+
+    ``uncounted`` lists the requested resources that no manager of this node pins. ``alternative`` is a clause
+    that describes a remedy without eviction.
     """
 
     mask: int
@@ -97,7 +99,10 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
 
 
 def upper_bounds(node: NodeView, request: Amounts) -> dict[ResourceName, int]:
-    """Return the node's amounts of the requested resources that are not its devices; CPU in thousandths."""
+    """Return how much the node has of each requested resource that is not one of its devices.
+
+    CPU is in millicores. An extended resource that the node does not have at all gets the amount 0.
+    """
     sizes = {name: _capacity(node, name, pinned=False) for name in request}
     lacking = (
         name for name in request if is_extended_resource(name) and name not in node.snapshot.device_states
@@ -120,7 +125,8 @@ def rejection_cause(node: NodeView, request: Amounts) -> Cause | None:
 def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKey]) -> Room:
     if mask := judge.mask(now):
         return Room(mask)
-    # The empty node also lacks the devices that are granted to pods that are not listed yet.
+    # Build the empty node anew, so that it also drops the devices that were allocated to pods which
+    # PodResources does not list yet.
     empty = NodeView.of(node.topology, node.allocatable, devices=node.devices, located=node.located)
     if not judge.compare_with(empty.snapshot):
         return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
@@ -145,8 +151,8 @@ def _no_eviction(node: NodeView, wanted: Amounts) -> str:
 
 def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but: Collection[PodKey]) -> Room:
     """Return the room under the policy ``none``, where the managers and numaplace each choose separately."""
-    # Importing the placement code makes each command start a seventh slower, and many requests do not need
-    # it.
+    # This is imported here, because loading the placement code slows the start of each command by a seventh,
+    # and many requests do not need it.
     from numaplace.core.explain.unaligned import landing_mask
 
     def landing(snapshot: Snapshot) -> int:
@@ -173,7 +179,7 @@ class _UnknownError(Exception):
 
 
 class _Judge:
-    """Says where a request would be aligned in a state.
+    """Decides on which NUMA nodes a request would be aligned, given a snapshot of the node.
 
     At first, aligned means on NUMA nodes that all resources prefer, which is quick to find out. Some requests
     have no such NUMA nodes even on the empty node, such as one CPU with 8 GPUs that span two NUMA nodes.
@@ -188,7 +194,8 @@ class _Judge:
         self._wanted = wanted
         self._gpus = wanted.total.keys() & packable_gpus(located)
         self._best: Prediction | None = None
-        # A container with exclusive CPUs is Guaranteed, so it also has pinned memory if it names none.
+        # A container with exclusive CPUs is Guaranteed, so the static memory manager pins its memory even if
+        # the given request names no memory.
         pins_memory = isinstance(model.memory, StaticMemoryPolicy)
         self.total = {**dict(wanted.memory if pins_memory else ()), **wanted.total}
 
@@ -198,7 +205,10 @@ class _Judge:
         return self._best is not None
 
     def compare_with(self, empty: Snapshot) -> bool:
-        """Use the empty node's result as the standard; return whether that node admits the request."""
+        """Make the placement on the empty node the standard for being aligned.
+
+        Return whether the empty node admits the request.
+        """
         if self._preferred(empty):
             return True
         if self._refuses:
@@ -217,8 +227,9 @@ class _Judge:
     def _spills_gpus(self, snapshot: Snapshot, mask: int) -> bool:
         """Return whether the container's GPUs would needlessly spill from ``mask`` onto a further NUMA node.
 
-        ``best-effort`` intersects hints, so its NUMA nodes need not hold the request, even on the empty node.
-        With 2 + 1 + 1 + 2 GPUs, it takes the first two NUMA nodes for four GPUs and a NIC.
+        ``best-effort`` intersects hints, so the NUMA nodes that it chooses may be too small for the request,
+        even on the empty node. For example, four NUMA nodes have 2, 1, 1 and 2 GPUs. For a request of four
+        GPUs and a NIC, the policy takes the first two NUMA nodes, which have only three GPUs.
         """
         for name in self._gpus:
             free = [snapshot.usage(name, 1 << node).free for node in nodes_of(mask)]

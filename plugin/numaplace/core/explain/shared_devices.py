@@ -1,4 +1,7 @@
-"""Containers and pods can share a claimed device. It is free only when all of them have gone."""
+"""Handles devices of DRA claims that several containers or pods share.
+
+Such a device becomes free only when all of its users are gone.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,10 @@ def without_repeats(containers: Iterable[ContainerUse]) -> tuple[ContainerUse, .
 
 
 def merged_sharers(snapshot: Snapshot) -> tuple[Snapshot, Mapping[PodKey, list[PodKey]]]:
-    """Return the snapshot with pods that share devices as one pod, and the members of each of its pods."""
+    """Return a snapshot in which pods that share devices are merged into one pod.
+
+    The second result maps each pod of that snapshot to the original pods that it stands for.
+    """
     groups: list[tuple[set[_Device], list[PodUse]]] = []
     seen = set[_Device]()
     for pod in snapshot.pods:

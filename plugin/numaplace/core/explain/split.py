@@ -1,9 +1,11 @@
 """Why a container is split over more NUMA nodes than it needs, and what would align it.
 
-The cause is read from the state shortly after the admission, with the container's own share counted as free.
-For example, pods hold 3 of the 4 GPUs of each NUMA node, and the container has the other two. Without it,
-each NUMA node has one free GPU, so the node is fragmented. Pods that arrived just after it count as well, so
-the sentences are about the present.
+The cause is derived from the node's state shortly after the admission, and the container's own resources
+count as free. For example, other pods hold 3 of the 4 GPUs on each of two NUMA nodes, and the container has
+the remaining two GPUs. Without the container, each NUMA node has one free GPU, so the cause is fragmentation.
+
+That state also includes pods that arrived just after the container. The sentences therefore describe the
+present state, and not the state at the admission.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ def split_text(
     if scattered := _split_alone(split, snapshot, claimed):
         return f"Cause: the scheduler has chosen its {listed(scattered)} through DRA. Remedy: {CLAIM_REMEDY}"
     room = _Room(split, snapshot)
-    # ``misaligned_in`` has walked these sets too, so their number is within its limit.
+    # ``misaligned_in`` has already iterated over these sets, so their number is within that function's limit.
     masks = list(map(mask_of, combinations(snapshot.topology.nodes, split.needed)))
     fitting = next((mask for mask in masks if all(room.fits(name, mask) for name in room.amounts)), None)
     if fitting is None:
@@ -70,7 +72,10 @@ def split_text(
 def _split_alone(
     split: Misaligned, snapshot: Snapshot, resources: Collection[ResourceName]
 ) -> list[ResourceName]:
-    """Return the container's ``resources``, if they alone take more NUMA nodes than it needs."""
+    """Return those of ``resources`` that the container holds, if they alone span too many NUMA nodes.
+
+    Too many means more than the whole container needs. Otherwise the result is empty.
+    """
     held = [(name, mask) for name, mask, _ in snapshot.held(split.container) if name in resources]
     is_too_wide = width(union_of(mask for _, mask in held)) > split.needed
     return sorted({name for name, _ in held}) if is_too_wide else []

@@ -1,9 +1,9 @@
 """Where a container lands under the policy ``none``, where each of its resources is chosen separately.
 
-Room on one NUMA node is not enough there. The static CPU manager and the memory manager each choose without
-regard to the other resources, and numaplace can only put the devices beside them. For example, a pod holds
-all GPUs and two CPUs of NUMA node 0. NUMA node 1 is empty, but the next container with a GPU and two CPUs is
-split, because the CPU manager fills NUMA node 0 first.
+Under that policy it is not enough that one NUMA node has room. The static CPU manager and the memory manager
+each choose without regard to the other resources, and numaplace can only put the devices beside their choice.
+For example, a pod holds all GPUs and two CPUs of NUMA node 0. NUMA node 1 is empty, but the next container
+with a GPU and two CPUs is split, because the CPU manager fills NUMA node 0 first.
 """
 
 from __future__ import annotations

@@ -1,12 +1,16 @@
-"""The preferred node affinity that matches the fit labels: one rule with two parts.
+"""Builds the preferred node affinity that matches a Node's fit labels.
+
+The *fit labels* say which requests a Node can still align (see ``keys``). The affinity has two parts.
 
 *Avoid.* Every node gets ``FITS`` points, unless its labels show that it would split or reject the pod. A node
-without labels gets them too, so it ranks like an empty one, and the scheduler's other scores decide.
+without labels gets these points too, so it ranks like an empty node, and the scheduler's other scores decide.
 
-*Pack.* A node that packs, and on which the whole request is known to fit, gets more points the fuller it is.
+*Pack.* A node whose goal is to pack, and on which the whole request is known to fit, gets more points the
+fuller it is.
 
 The scheduler adds up the weights of the terms that a node matches, and scales the best node's sum to 200
-points. Its preference for idle nodes has at most 100. For a pod with 2 GPUs, on nodes with 4 + 4:
+points. The scheduler's own preference for idle nodes is worth at most 100 points. These are the sums for a
+pod with 2 GPUs, on nodes that have two NUMA nodes with 4 GPUs each:
 
     free GPUs    1 + 1    4 + 4    no daemon    3 + 4    2 + 4    2 + 0
     avoid            0       99           99       99       99       99
@@ -29,10 +33,17 @@ from numaplace.core.scheduling.keys import ALIGNED, COMPUTE, FIRST, LEFTOVER, OT
 from numaplace.core.scheduling.request import Request
 
 LEADING_FITS, REST_FITS = 33, 66
-"""A node that holds only the GPUs together loses two thirds of the points, more than idleness can gain."""
+"""The points for a fit of the leading resource (usually the GPUs), and for a fit of the whole request.
+
+A node that can align only the GPUs loses two thirds of the points. That is more than it can gain from the
+scheduler's preference for idle nodes.
+"""
 FITS = LEADING_FITS + REST_FITS
-"""Only the ratios of the weights matter to kube-scheduler. Volcano up to 1.15.0 does not scale their sum, so
-they are as large as they can be below ``MAX_WEIGHT``."""
+"""The points of a node that can align the whole request.
+
+Only the ratios of the weights matter to kube-scheduler. But Volcano up to 1.15.0 does not scale their sum, so
+the weights are as large as they can be while they stay below ``MAX_WEIGHT``.
+"""
 FULLER = FITS
 MAX_WEIGHT = 100
 
@@ -97,12 +108,14 @@ def preferred_terms(request: Request, *, pack: bool) -> tuple[Term, ...]:
 def for_pod_spec(terms: Iterable[Term]) -> list[dict[str, object]]:
     """Return the value of ``PREFERRED`` in a pod's ``nodeAffinity``: an empty term, and then ``terms``.
 
-    Karpenter requires the heaviest term that an existing or a new node meets (``newPodRequirements``). With
-    one of ours, it would launch and keep nodes for the sake of their fit labels. The empty term outweighs
-    them, and requires nothing. Schedulers skip it (``NewPreferredSchedulingTerms``).
+    Karpenter treats one preferred term as required: the heaviest term that an existing or a new node meets
+    (``newPodRequirements``). If that were one of numaplace's terms, Karpenter would launch and keep nodes for
+    the sake of their fit labels. The empty term is heavier than numaplace's terms, and requires nothing.
+    Schedulers skip it (``NewPreferredSchedulingTerms``).
 
-    Karpenter's sort can reorder equal weights unless the list is sorted already. So the weights fall, and a
-    term of ``MAX_WEIGHT`` that a user puts in front stays there.
+    Karpenter's sort can reorder terms of equal weight unless the list is sorted already. So the terms are
+    written in descending order of weight. If a user puts a term with ``MAX_WEIGHT`` in front of them, it then
+    stays in front.
     """
     # The API server drops the empty list, but scripts read this key of each printed term.
     written: list[dict[str, object]] = [{"weight": MAX_WEIGHT, "preference": {"matchExpressions": []}}]
@@ -130,12 +143,13 @@ def _avoid_without_devices(request: Request) -> Iterator[Term]:
 
 
 def _avoid(request: Request) -> Iterator[Term]:
-    """Yield terms for "the whole request fits the first NUMA node or another one" that exclude each other.
+    """Yield mutually exclusive terms that reward a node if one of its NUMA nodes fits the whole request.
 
-    The *first* NUMA node is the one with the most free resources (``keys.FIRST``). The weights of matching
-    terms add up, so one term for it and one for the others would favor a node on which both fit. Instead, the
-    other NUMA nodes have one term per resource. That term matches only if its resource is the earliest in the
-    request of which the first NUMA node has too little.
+    The *first* NUMA node is the NUMA node with the most free resources (``keys.FIRST``). The weights of
+    matching terms add up. So with one term for the first NUMA node and one term for the others, a node on
+    which both terms match would get twice the points. Instead, the other NUMA nodes have one term for each
+    resource. Such a term matches only if the first NUMA node has too little of that resource, and enough of
+    all earlier resources in the request.
     """
     whole = {**request.devices, **request.compute}
     if len(whole) == 1:
@@ -150,12 +164,17 @@ def _avoid(request: Request) -> Iterator[Term]:
         rest_on_other = on_other[:position] + on_other[position + 1 :]
         yield Term(REST_FITS, only_on_other + rest_on_other + on_first[:position])
     if request.compute:
-        # A node without a daemon, where the comparisons of CPUs and memory fail.
+        # This term gives the points to a node without a daemon. Such a node has no labels, so it fails the
+        # comparisons of CPUs and memory above.
         yield Term(REST_FITS, (_absent(FIRST, CPU),))
 
 
 def _pack(request: Request) -> Iterator[Term]:
-    """Prefer fuller nodes, a NUMA node that is in use, and a NUMA node whose last devices the pod takes."""
+    """Yield the terms that pack.
+
+    They reward a fuller node, a node on which the pod fits a NUMA node that is already in use, and a node on
+    which the pod takes the last free devices of that NUMA node.
+    """
     whole = {**request.devices, **request.compute}
     leading, count = next(iter(whole.items()))
     known_to_fit = _enough(ALIGNED if len(whole) == 1 else FIRST, whole)

@@ -10,12 +10,13 @@ KUEUE_POD_SET_LABEL = "kueue.x-k8s.io/podset"
 """Kueue adds it to the pods of a workload that it admits."""
 
 KUEUE_PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
-"""With this annotation, a pod prefers a topology, which even numaplace's *avoid* terms can outvote.
+"""This annotation makes a pod prefer a topology. Even numaplace's *avoid* terms can outvote it.
 
+The *avoid* terms are the node affinity terms that keep a pod off nodes that would split it (``affinity``).
 Kueue ranks racks by the sum of their nodes' scores, and gives up a preferred topology if the best rack cannot
-hold the gang (``findLevelWithFitDomains``). Take four pods of 2 GPUs. Two racks with two nodes of 2 free GPUs
-each outrank a rack with one empty node, so the gang takes both. For a required topology, Kueue tries every
-rack.
+hold the gang (``findLevelWithFitDomains``). For example, a gang has four pods with 2 GPUs each. Two racks
+each have two nodes with 2 free GPUs, and a third rack has one empty node. The first two racks outrank the
+third, so the gang is spread over both. For a required topology, Kueue tries every rack.
 """
 
 KUEUE_TOPOLOGY_ANNOTATIONS = (
@@ -25,7 +26,10 @@ KUEUE_TOPOLOGY_ANNOTATIONS = (
     "kueue.x-k8s.io/podset-slice-required-topology",
     "kueue.x-k8s.io/podset-slice-required-topology-constraints",
 )
-"""With one of these, Kueue's topology-aware scheduling places the pod. The chart's policy repeats them."""
+"""If a pod has one of these annotations, Kueue's topology-aware scheduling places it.
+
+The chart's admission policy repeats this list.
+"""
 
 _GANG_KEYS = (
     "kueue.x-k8s.io/pod-group-name",

@@ -9,16 +9,19 @@ from collections.abc import Collection, Mapping
 from enum import StrEnum
 
 CHOICE_LABEL = "numaplace.io/affinity"
-"""On a pod or a namespace, it replaces the default choice."""
+"""A label on a pod or a namespace, whose value replaces the default choice."""
 ADDED_LABEL = "numaplace.io/affinity-added"
-"""On a pod that got terms at its creation: ``avoid`` or ``pack``."""
+"""A label that marks a pod that got terms at its creation. Its value is ``avoid`` or ``pack``."""
 DEFAULT_SCHEDULER = "default-scheduler"
 INDEX_LABEL = "apps.kubernetes.io/pod-index"
 """A StatefulSet gives each pod its ordinal in this label."""
 RAY_NODE_LABEL = "ray.io/node-type"
-"""On each head and worker of Ray. It stays if a virtual cluster replaces the pod's owner."""
+"""A label on each head and worker pod of Ray. It stays if a virtual cluster replaces the pod's owner."""
 RAY_SERVE_LABEL = "ray.io/serve"
-"""KubeRay's ``BuildPod`` adds it only for a RayService. A head's value is ``false`` until it can serve."""
+"""A label that KubeRay's ``BuildPod`` adds only to the pods of a RayService.
+
+On a head pod, its value is ``false`` until the pod can serve.
+"""
 REPLICA_LABELS = (INDEX_LABEL, RAY_NODE_LABEL, RAY_SERVE_LABEL)
 """The labels that ``is_replica`` reads."""
 ALWAYS = "Always"
@@ -41,8 +44,10 @@ def is_replica(
     Many operators create a service's pods themselves, so no list of owners is complete. But a service's pod
     never finishes, which its ``restartPolicy`` shows. There are two exceptions:
 
-    - The pod with the ordinal 0 comes first, so the others keep away from it. A notebook has no other pod.
-    - Ray's jobs and services both have ``Always``, or ``Never`` with version 2 of its autoscaler.
+    - The pod with the ordinal 0 is not treated as a replica. It is created first, so its siblings keep away
+      from it. It may also have no siblings at all, as in a notebook.
+    - For Ray, the ``restartPolicy`` does not tell jobs from services. Both have ``Always``, or ``Never`` with
+      version 2 of Ray's autoscaler. So ``RAY_SERVE_LABEL`` decides.
 
     The chart's ``affinity-policy.yaml`` repeats this rule.
     """
@@ -60,7 +65,10 @@ def default_choice(
 
     The scheduler spreads replicas, so that a service survives the failure of a node. No weight can pack
     replicas and still keep that spreading: packing must outvote the preference for idle nodes, which can be
-    stronger than the spreading. Another scheduler has its own scores, such as a gang's network topology.
+    stronger than the spreading.
+
+    Pods of another scheduler are not packed either, because that scheduler has its own scores, such as those
+    for a gang's network topology.
 
     Kueue's topology-aware scheduling packs by itself, and can rank nodes by their affinity score before their
     free capacity (``sortedDomains``). Terms that pack would then scatter a gang over the fullest nodes.

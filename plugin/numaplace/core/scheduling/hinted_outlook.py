@@ -1,9 +1,10 @@
 """Whether a pod gains by waiting under ``best-effort``, where the kubelet chooses its NUMA nodes.
 
-The free amounts do not show that. With 1 + 2 free GPUs, a container with 2 GPUs fits NUMA node 1. But if an
-init container has taken an exclusive CPU of NUMA node 0, the hints must include that CPU, and the GPUs are
-split. So this module predicts the pod's admission, with steering, and judges each container by its hint. A
-container is *loose* if its hint is not preferred, or has more NUMA nodes than the container needs.
+The free amounts alone do not show whether waiting helps. For example, NUMA node 0 has one free GPU and NUMA
+node 1 has two, so a container with 2 GPUs fits NUMA node 1. But if an init container has taken an exclusive
+CPU of NUMA node 0, the hints must include that CPU, and the GPUs are split. So this module predicts the pod's
+admission, with steering, and judges each container by its hint. A container is *loose* if its hint is not
+preferred, or has more NUMA nodes than the container needs.
 
 A pod with a loose container waits only if none of its containers would be loose on the empty node.
 """
@@ -71,7 +72,7 @@ def hinted_outlook(
 def _taken_by(arrivals: Sequence[Arrival], view: NodeView) -> Iterator[list[Unseen]]:
     """Yield the amounts that the arrivals take: once if they are packed, and once if they are spread.
 
-    Both are tried, because the NUMA node of an arrival without a plan is unknown.
+    Both cases are tried, because an arrival may have no planned NUMA nodes, and could then take any.
     """
     if not arrivals:
         yield []
@@ -91,7 +92,8 @@ def _hint_has_all_nodes(
 ) -> bool:
     """Return whether the pod's one hint has all NUMA nodes, so that numaplace chooses as under ``none``.
 
-    That can align two containers with 3 GPUs each, although no NUMA node holds the pod.
+    In that case numaplace can align two containers with 3 GPUs each, although no single NUMA node holds the
+    whole pod.
     """
     hint, everywhere = prediction.units.get(_WHOLE_POD), view.topology.mask
     if hint is None or hint.mask != everywhere:

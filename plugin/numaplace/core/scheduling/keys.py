@@ -2,8 +2,8 @@
 
 The chart's policies repeat these constants, and tests compare both.
 
-Every key matches the pattern of 0.4.0. After a rollback, that version's admission policy therefore permits
-the removal of today's labels, and its daemon and its ``cleanup`` remove them.
+Every key matches the key pattern of numaplace 0.4.0. After a rollback to that version, its admission policy
+therefore permits the removal of the current labels, and its daemon and its ``cleanup`` remove them.
 
 The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
@@ -15,18 +15,24 @@ import re
 from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_extended_resource
 
 ALIGNED = "free.aligned"
-"""The largest request for this resource alone that the node does not split, unlink or reject."""
+"""The label for the largest request of this resource alone that the node can align.
+
+The node would not split such a request, give it worse linked GPUs than an idle node would, or reject it.
+"""
 FIRST = "free.first"
 """The same limit on the *first* NUMA node, which is the one with the most free resources.
 
 A request that is within the ``FIRST`` labels of all its resources is known to fit.
 """
 OTHER = "free.other"
-"""The largest such limit on the other NUMA nodes. Absent if they fit no request that the first does not."""
+"""The largest such limit among the other NUMA nodes.
+
+The label is absent if every request that fits another NUMA node also fits the first.
+"""
 PACK = "leftover.pack"
 """How strongly the node should attract pods, from 1 to 3 (``Stock.pack_level``); absent for 0."""
 LEFTOVER = "leftover"
-"""The most devices that are free on a NUMA node on which a device of the resource is in use."""
+"""The largest number of free devices on a NUMA node that already has a device of the resource in use."""
 
 PACK_STEPS = (0, 3 / 8, 5 / 8)
 """The fractions of a node's devices in use above which its ``PACK`` level rises.
@@ -73,7 +79,8 @@ def has_labels(resource: ResourceName, ignored: tuple[str, ...] = WITHOUT_HARDWA
 def key_of(kind: str, resource: ResourceName) -> str:
     """Return a key such as ``free.first.nvidia.com.numaplace.io/gpu`` or ``free.first.numaplace.io/cpu``.
 
-    The domain goes into the prefix, because a resource's own name may take all 63 characters of a label's.
+    The resource's domain goes into the key's prefix, because the rest of the resource's name may take all 63
+    characters that Kubernetes allows after the slash.
     """
     domain, _, name = resource.rpartition("/")
     return f"{kind}.{domain}.numaplace.io/{name}" if domain else f"{kind}.numaplace.io/{name}"

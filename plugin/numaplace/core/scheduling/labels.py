@@ -47,7 +47,8 @@ def fit_labels(
     """
     room = Room(view, claims, arrivals=arrivals, pack=pack)
     devices = _labelled(room)
-    # A resource without labels reads as unlimited, so beside it no request is known to fit.
+    # A pod's affinity treats a resource without labels as unlimited. So if the node has such a resource, no
+    # request is known to fit, and the node gets no labels that attract pods.
     labels = _pack_labels(view, room, devices) if pack and not _unlabelled(room) else {}
     labels |= _avoid_labels(Limits(view, room, devices=devices, attracts_pods=bool(labels)), room, devices)
     if legacy:
@@ -79,7 +80,8 @@ def _avoid_labels(limits: Limits, room: Room, devices: Sequence[ResourceName]) -
         for name, limit in amounts.items()
         if name in COMPUTE or limit != UNLIMITED
     }
-    # Where the other NUMA nodes have more than the first, the term uses ``Gt``, which needs the label.
+    # If the other NUMA nodes have more of a resource than the first, the affinity term compares with ``Gt``,
+    # which fails without the label. So that label is kept even if it is unlimited.
     return labels | {key_of(OTHER, name): limit for name, limit in other.items() if limit > first[name]}
 
 

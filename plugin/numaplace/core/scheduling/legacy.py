@@ -1,4 +1,7 @@
-"""The labels that the affinity of 0.4.0 reads. Users have pasted that into manifests, so they stay."""
+"""The labels that the node affinity of numaplace 0.4.0 reads.
+
+Users have pasted that affinity into their manifests, so these labels are still published.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,10 @@ FEWEST_CPUS = {1: "mincpu-1", 2: "mincpu-2", 4: "mincpu-4"}
 """Like ``CPUS_BESIDE``, but the smallest number of free CPUs that is above 0."""
 
 MAX_CPUS = 999
-"""Also the value of each CPU label on a node without exclusive CPUs, where any number fits."""
+"""The highest value of a CPU label.
+
+A node without exclusive CPUs has this value in each CPU label, because any number of CPUs fits there.
+"""
 MAX_RESOURCES = 8
 MAX_DOMAIN_LENGTH = 253 - len(f"{LEFTOVER}..numaplace.io")
 

@@ -1,14 +1,17 @@
 """The largest requests that a node aligns: for each resource alone, and for all resources together.
 
-A pod needs its GPUs, NICs, CPUs and memory on the *same* NUMA node, which the maximum of each cannot tell:
+A pod needs its GPUs, NICs, CPUs and memory on the *same* NUMA node. The maximum of each resource alone does
+not show whether that is possible:
 
               GPUs   CPUs
     NUMA 0       3     10     <- first
     NUMA 1       1     20     <- other
     alone        3     20     but a pod with 2 GPUs and 16 CPUs fits neither
 
-So one NUMA node is described exactly, and the others by their maximum. With two NUMA nodes nothing is lost.
-With more, a request within ``first`` still fits for certain, and one within neither certainly does not.
+So the *first* NUMA node, which has the most free resources, is described exactly, and the other NUMA nodes
+are described by their maximum. With two NUMA nodes, no information is lost. With more, a request within the
+``first`` limits still fits for certain, and a request that exceeds both the ``first`` and the ``other``
+limits certainly does not fit.
 """
 
 from __future__ import annotations
@@ -56,7 +59,10 @@ class Limits:
         return self._linked(resource, aligned)
 
     def together(self) -> tuple[Amounts, Amounts]:
-        """Return the limits of the first NUMA node, and those of the others if they add anything."""
+        """Return the limits of the first NUMA node, and the limits of the other NUMA nodes.
+
+        The second result is empty if no other NUMA node has more of any resource than the first.
+        """
         room = self._room
         with_devices = [n for n in room.nodes if any(room.devices[name].on(n) for name in self._devices)]
         order = room.devices[self._devices[0]].best_order() if self._devices else room.nodes
@@ -76,8 +82,8 @@ class Limits:
     def _certain(self, node: int, possible: Amounts) -> Amounts:
         """Reduce the amounts that a NUMA node could hold to those that the kubelet is certain to align.
 
-        The difference is published in the ``other`` labels, so a pod that needs it neither avoids the node
-        nor is attracted to it.
+        The ``other`` labels still show the unreduced amounts. So a pod that needs more than the certain
+        amounts neither avoids the node nor is attracted to it.
         """
         room = self._room
         if not self._attracts_pods or len(room.nodes) == 1 or len(room.stocks) == 1:
@@ -112,9 +118,9 @@ class Limits:
     def _is_as_on_an_empty_node(self, resource: ResourceName) -> bool:
         """Return whether the resource is no reason to rank this node below a node without a daemon.
 
-        An empty node also splits some pods, such as one with a NIC of each NUMA node. Unless it rejects them,
-        no node with the same hardware can do better. That does not hold for DRA devices, because their order
-        of allocation differs between nodes.
+        Even an empty node splits some pods, such as a pod that requests a NIC of each NUMA node. Unless the
+        node rejects such pods, no node with the same hardware can do better. That does not hold for DRA
+        devices, because their order of allocation differs between nodes.
         """
         stock = self._room.stocks.get(resource)
         return stock is None or (
@@ -155,5 +161,5 @@ def _in_label_units(resource: ResourceName, amount: int) -> int:
     if resource == CPU:
         return amount
     mib = min(amount // MIB, UNLIMITED)
-    # Whole GiB, so that small pods seldom cause a write.
+    # Round down to whole GiB, so that small pods seldom cause an update of the Node's labels.
     return mib - mib % _MIB_PER_GIB if resource == MEMORY and mib > _MIB_PER_GIB else mib

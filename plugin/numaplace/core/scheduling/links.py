@@ -3,11 +3,12 @@
 Suppose that one NUMA node has the linked pairs ``a b`` and ``c d``, the other has ``e f`` and ``g h``, and
 ``b`` and ``d`` are in use. Whether a pod with two GPUs gets a pair depends on the order of the choices:
 
-- *Links first.* The vendor's plugin chooses from the whole machine, and takes ``e f``. Only when no pair is
-  left does the node break a link. Its labels then say that it splits such a pod.
-- *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, and with it ``a c``. A
-  label with a limit of one GPU would hide that four linked GPUs are free, and rank the node with those that
-  reject the pod. So the limits stay as they are, and the node only stops attracting pods for packing.
+- *Links first.* The vendor's plugin chooses from the whole machine, and takes ``e f``. The node gives a pod
+  unlinked GPUs only when no pair is left. Its labels then say that it splits such a pod.
+- *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, so the pod gets ``a c``. A
+  label with a limit of one GPU would hide that four linked GPUs are free, and would rank the node as low as
+  nodes that reject the pod. So the limits stay as they are, and the node only stops attracting pods for
+  packing.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ class FreeLinks:
 
     @property
     def limit(self) -> int | None:
-        """The largest request that stays linked, if links come first and a larger request would fit."""
+        """The largest request that still gets linked GPUs.
+
+        It is ``None`` unless links come first (see the module's docstring) and more GPUs than that are free.
+        """
         doubtful = (size - 1 for size in (3, 4) if self._may_skip_a_pair(size))
         limit = min([self._links.limit(self._free), *doubtful])
         return limit if self._links_first and limit < len(self._free) else None
@@ -37,8 +41,9 @@ class FreeLinks:
     def may_draw_pods(self) -> bool:
         """Whether the node may attract pods for packing.
 
-        It may not if a pod would get unlinked GPUs from a NUMA node that gives it linked ones when idle. If
-        links come first, ``limit`` reports that instead.
+        The node must not attract pods if one of its NUMA nodes would give a pod unlinked GPUs now, but linked
+        GPUs when idle. If links come first, this property is always true, because ``limit`` reports that case
+        instead.
         """
         if self._links_first:
             return True
@@ -62,9 +67,10 @@ class FreeLinks:
     def _may_skip_a_pair(self, size: int) -> bool:
         """Return whether NVIDIA's plugin may give the pod unpaired GPUs, although enough pairs are free.
 
-        It divides all free GPUs into sets of that size, and a pair scores as much in the remainder as in the
-        pod's set. So the NUMA nodes decide. For example, ``a b c d`` are free on one NUMA node and ``e`` on
-        the other, and only ``a e`` is a pair. A pod with three GPUs then gets ``b c d``.
+        The plugin divides all free GPUs into sets of the requested size, and maximizes the score of all sets
+        together. A pair scores as much in the remainder as in the pod's set, so the NUMA nodes decide which
+        set the pod gets. For example, ``a b c d`` are free on one NUMA node and ``e`` on the other, and only
+        ``a e`` is a pair. A pod with three GPUs then gets ``b c d``.
         """
         free, groups = self._free, self._links.tiers[0]
         if len(free) % size < 2 or all(group <= free for group in groups):

@@ -33,9 +33,9 @@ KINDS_BY_IMPORTANCE = (DeviceKind.GPU, DeviceKind.NIC, DeviceKind.OTHER)
 class Request:
     """The most that a pod needs at once, in the labels' units.
 
-    ``devices`` begin with the *leading* resource, usually the GPUs. ``compute`` has the CPUs, memory and
+    ``devices`` begins with the *leading* resource, usually the GPUs. ``compute`` has the CPUs, memory and
     hugepages that a node's static managers would pin. ``uncounted`` names the parts of the pod's request that
-    the labels cannot describe; with any, no node is known to fit.
+    the labels cannot describe. If there are such parts, no node is known to fit the pod.
     """
 
     devices: Amounts
@@ -51,10 +51,13 @@ class Request:
 def request_of(
     pod: Pod, claimed: Amounts | None = None, *, ignored: tuple[str, ...] = WITHOUT_HARDWARE
 ) -> Request:
-    """Return the pod's request. ``claimed`` are the devices of its claims, by their classes' resources."""
+    """Return the pod's request.
+
+    ``claimed`` counts the devices of the pod's DRA claims, by the resource name of their DeviceClass.
+    """
     amounts = amounts_of(pod, None)
     if MEMORY in amounts:
-        # Also the hugepages that only init containers request.
+        # Also count the sizes of hugepages that only init containers request.
         amounts |= {name: size for name, size in pod.effective_limits.items() if size and is_memory(name)}
     for name, count in (claimed or {}).items():
         amounts[name] = amounts.get(name, 0) + count

@@ -103,7 +103,11 @@ class Room:
                 self.links[name].take(taken)
 
     def rank(self, request: Amounts, node: int, *, pack: bool) -> tuple[bool, int, float]:
-        """Return a sort key: NUMA nodes that fit, by the strategy, and then the others, emptiest first."""
+        """Return a sort key for the NUMA nodes that could take a request.
+
+        NUMA nodes that fit the request come first: the fullest with ``pack``, and otherwise the emptiest. The
+        NUMA nodes that do not fit follow, the emptiest first.
+        """
         stocks = [self.stocks[name] for name in request]
         fits = all(self.stocks[name].on(node) >= amount for name, amount in request.items())
         spare = sum(stock.free[node] / (stock.capacity[node] or 1) for stock in stocks)
@@ -119,7 +123,10 @@ class Room:
 
 
 def _aligns(view: NodeView) -> bool:
-    """Return whether a policy narrows the devices that a plugin may choose from. NRI's default does not."""
+    """Return whether a policy narrows the devices that a plugin may choose from.
+
+    Under NRI, numaplace's default policy ``best-effort`` does not narrow them.
+    """
     unconfined = PolicyName.BEST_EFFORT if view.nri else PolicyName.NONE
     return view.policy is not None and view.policy.name is not unconfined and len(view.topology.nodes) > 1
 

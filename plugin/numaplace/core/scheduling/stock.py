@@ -1,9 +1,9 @@
 """The free amounts of one resource, and the largest request that they hold without a needless split.
 
-A request is *aligned* if it takes no more NUMA nodes than the machine's size requires. With 4 + 4 GPUs, that
-is one NUMA node for up to 4 GPUs, and two for more. ``largest_aligned`` is the size up to which every request
-is aligned. It is 3 if each NUMA node has 3 free GPUs, because a request for 4 would be split. It is 6 if they
-have 4 and 2.
+A request is *aligned* if it takes no more NUMA nodes than the machine's size requires. On a machine with 4
+GPUs on each of two NUMA nodes, that is one NUMA node for up to 4 GPUs, and two for more. ``largest_aligned``
+is the size up to which every request is aligned. It is 3 if each NUMA node has 3 free GPUs, because a request
+for 4 would be split. It is 6 if one NUMA node has 4 free GPUs and the other has 2.
 """
 
 from __future__ import annotations
@@ -20,9 +20,12 @@ from numaplace.core.state.claims import ClaimedDevice
 class Stock:
     """The devices, CPUs or bytes of one resource, by NUMA node.
 
-    ``in_use`` are the NUMA nodes on which some of it is allocated. ``anywhere`` counts the free devices
-    without a NUMA node. ``unhealthy`` devices are not part of ``capacity``, but count for the machine's size.
-    So a request counts as split if it needs a further NUMA node only because devices have failed.
+    ``in_use`` are the NUMA nodes on which some of the resource is allocated. ``anywhere`` counts the free
+    devices without a NUMA node.
+
+    ``unhealthy`` devices are not part of ``capacity``, but they count when deciding how many NUMA nodes a
+    request needs. So a request counts as split if it needs a further NUMA node only because devices have
+    failed.
     """
 
     capacity: dict[int, int]
@@ -89,8 +92,8 @@ class Stock:
 class FirstFitStock(Stock):
     """The devices of a DeviceClass. The scheduler takes the first free ones, whatever their NUMA nodes.
 
-    ``queue`` has the free devices in that order, with their NUMA nodes. If those are 0, 0, 0, 1, 1, 1, 1, 0,
-    even this empty node splits a pod with 4 GPUs.
+    ``queue`` has the free devices in that order, each with its NUMA node. If the NUMA nodes in the queue are
+    0, 0, 0, 1, 1, 1, 1, 0, the node splits a pod with 4 GPUs even while it is empty.
     """
 
     queue: dict[ClaimedDevice, int] = field(default_factory=dict)
@@ -99,9 +102,10 @@ class FirstFitStock(Stock):
     def pack_level(self) -> int:
         """How strongly the node should attract pods.
 
-        A node in use has the lowest level if its next devices make up a whole NUMA node. Only then can it
-        align the largest pods, which even most empty nodes cannot. Any other node in use has the highest
-        level, so that small pods go there, and use up the devices that precede a whole NUMA node.
+        A node that is in use gets the lowest level if the next devices in its queue make up a whole NUMA
+        node. Only in that state can it align the largest pods, which most nodes cannot do even when empty.
+        Any other node in use gets the highest level. Small pods then go there, and use up the devices that
+        precede a whole NUMA node in the queue.
         """
         level, size = super().pack_level, max(self.capacity.values())
         can_split = 1 < size < sum(self.capacity.values())

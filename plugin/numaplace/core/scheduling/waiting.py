@@ -37,7 +37,7 @@ from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
 
 MAX_CONTAINERS = 8
-"""The most containers with devices, exclusive CPUs or pinned memory. It bounds the work for one pod."""
+"""The limit on a pod's containers with devices, exclusive CPUs or pinned memory. It bounds the work."""
 
 _Nodes = tuple[int, ...]
 _Layout = Mapping[ResourceName, _Nodes]
@@ -126,7 +126,8 @@ def emptied(view: NodeView) -> NodeView:
 def needed_widths(pod: Pod, snapshot: Snapshot) -> dict[str, int]:
     """Return the containers that can be split, each with the number of NUMA nodes that suffices.
 
-    A pod beyond ``MAX_CONTAINERS`` has none, and ``outlook_of`` reports it.
+    The result is empty if more than ``MAX_CONTAINERS`` containers have resources to align. ``outlook_of``
+    reports that case as an obstacle.
     """
     located = [name for name in snapshot.tallies if _is_located(snapshot, name)]
     requests = list(_requests(pod, located))
@@ -158,7 +159,7 @@ def _requests(pod: Pod, located: Collection[ResourceName]) -> Iterator[tuple[str
 
 @dataclass(frozen=True, slots=True)
 class _Need:
-    """A container's request. Without ``layouts``, it is no reason to wait."""
+    """A container's request, and its layouts. A container without ``layouts`` never makes its pod wait."""
 
     container: str
     amounts: Amounts
@@ -167,7 +168,7 @@ class _Need:
 
 
 class _Rule:
-    """The layouts that the node's hardware and policy offer, whatever is in use."""
+    """Finds the layouts that the node's hardware and policy allow, regardless of what is in use."""
 
     def __init__(self, view: NodeView, assigned: Collection[ResourceName]) -> None:
         self._snapshot, self._nodes = view.snapshot, view.topology.nodes
@@ -236,7 +237,10 @@ class _Space:
         return stock.anywhere + sum(stock.free[node] for node in nodes)
 
     def _may_span(self, nodes: _Nodes) -> bool:
-        """Return whether all pinned memory on these NUMA nodes spans exactly them (``calculateHints``)."""
+        """Return whether the memory manager may allocate from exactly these NUMA nodes (``calculateHints``).
+
+        It may if all memory that is already pinned on any of them spans exactly this set.
+        """
         mask = mask_of(nodes)
         if any(group & mask for group in self._memory_groups):
             return mask in self._memory_groups

@@ -45,12 +45,13 @@ def partly_allocated_container(
 ) -> ContainerUse | None:
     """Return the container of a call for ``resource``, if the List shows it with other devices.
 
-    This needs no spec. The result is the last container that has any resource, unless rules 3 and 4 exclude
-    it. If other containers follow it, the call may also be for one of them. It is then returned only if it
-    has the devices of the ``latest`` grant.
+    This needs no spec. The result is the last container that has any resource, unless rules 3 and 4 of the
+    module's docstring exclude that container. If other containers follow it in the pod, the call may also be
+    for one of them. In that case the container is returned only if it has the devices of the ``latest``
+    grant.
 
-    If the call is for a later container after all, that container's devices follow those of the earlier one.
-    This may spread the pod less than the strategy would, but it rejects no pod.
+    If the call is for a later container after all, that container's devices are placed near those of the
+    earlier container. This may spread the pod less than the strategy would, but it rejects no pod.
     """
     pod = admission.pod
     last = -1 if pod is None else last_allocated_index(pod)
@@ -91,9 +92,9 @@ class AdmissionLog:
     ) -> UnderAdmission:
         """Return the pods for which the kubelet may be calling about this resource.
 
-        ``latest`` is the latest grant. If it followed a decision, and no new pod has appeared since that
-        decision, then its pod is still under admission (rule 2). So if exactly one candidate has its devices,
-        that is the pod.
+        ``latest`` is the latest grant. If that grant followed a decision, and no new pod has appeared since
+        the decision, then the grant's pod is still under admission (rule 2 of the module's docstring). So if
+        exactly one candidate has the grant's devices, only that candidate is returned.
         """
         unfinished = (pod for key in entries.keys() - self.complete for pod in entries[key])
         possible = tuple(pod for pod in unfinished if may_request(pod, resource))
@@ -113,7 +114,10 @@ class AdmissionLog:
 
 
 def may_request(pod: PodUse, resource: ResourceName) -> bool:
-    """Return whether the kubelet may still call for a container of the pod. It may if none is listed."""
+    """Return whether the kubelet may still request the resource for a container of the pod.
+
+    This is also true if the List shows no containers for the pod.
+    """
     last = last_allocated_index(pod)
     if last < len(pod.containers) - 1 or last < 0:
         return True

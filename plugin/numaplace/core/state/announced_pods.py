@@ -17,7 +17,10 @@ from numaplace.core.state.list_change import ListChange
 
 @dataclass(frozen=True, slots=True)
 class AnnouncedPods:
-    """Records when each pod was announced, because an earlier List may have an older pod of the same name."""
+    """Records when each pod was announced.
+
+    The time matters because a List from before the announcement may show an older pod of the same name.
+    """
 
     _announced: Mapping[PodKey, tuple[PodUid, float]] = field(default_factory=dict)
     """Each pod's UID, and the time of its announcement in seconds."""

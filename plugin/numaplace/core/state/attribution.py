@@ -38,9 +38,9 @@ class Specs:
     initialized: Collection[PodKey] = ()
     """The pods with init containers whose app containers are known to have started."""
     lists: int = field(default=0, compare=False)
-    """How often the API server has listed all pods.
+    """How many times the watch has fetched the full list of pods from the API server.
 
-    Pods added since then are in the order of their bindings.
+    Pods that were added after the latest full list are in the order of their bindings.
     """
     dropped: int = field(default=0, compare=False)
     """The number of pods that are left out because they are too large."""
@@ -64,11 +64,15 @@ class Attribution:
     request: Amounts | None = None
     """All devices, exclusive CPUs and memory that the container requests (``amounts_of``)."""
     pending: Amounts = field(default_factory=dict)
-    """The ``request`` without the call's resource, and without those that the container already has."""
+    """The part of ``request`` that is still to be allocated after this call.
+
+    It omits the call's own resource, and the resources that the container already has.
+    """
     later: Amounts | None = None
     """If the call may be for an init container, the largest limits of the containers that follow it.
 
-    Those containers may reuse its devices. It is empty for other containers, and ``None`` if not known.
+    Those containers may reuse the init container's devices. The mapping is empty if the call is not for an
+    init container, and ``None`` if that is not known.
     """
     likely_container: str = ""
     """The container that will probably keep the devices.
@@ -85,7 +89,8 @@ class Attribution:
     def with_claimed(self, claimed: Collection[DeviceBlock]) -> Attribution:
         """Count devices from DRA claims as requested and allocated.
 
-        A claim may serve an extended resource.
+        The claimed resources are removed from ``pending``, because a claim may provide an extended resource
+        that the container requests.
         """
         amounts = {name: len(ids) for name, ids in ids_by_resource(claimed).items()}
         return replace(
@@ -126,8 +131,8 @@ def attribute(
 ) -> Attribution:
     """Find the container of a call for ``size`` devices, among the pods under admission.
 
-    ``is_preference`` is true for GetPreferredAllocation, and false for Allocate. The kubelet skips the former
-    for reused devices, which rules out more containers.
+    ``is_preference`` is true for GetPreferredAllocation, and false for Allocate. The kubelet skips
+    GetPreferredAllocation for reused devices, so more containers can be ruled out for that call.
     """
     unknown: list[PodUse] = []
     matches: list[tuple[PodUse, _Match]] = []
@@ -148,12 +153,14 @@ def attribute(
     likely_container = min(found, key=lambda match: match.container.kind is ContainerKind.INIT).container.name
     is_next = found[0].use is not None or found[0].container.kind is ContainerKind.INIT
     if is_preference and admission.pod is not None and is_next:
-        # The call is for the first match. A later container of this size either reuses an init container's
-        # devices without a call, or gets its call when the List shows the first match with its devices.
+        # The call is for the first matching container. A later container of this size may reuse an init
+        # container's devices, and then gets no call. Otherwise it gets its call only when the List already
+        # shows the first container with its devices.
         del found[1:]
     requests = [amounts_of(match.pod, match.container) for match in found]
     request = requests[0] if all(one == requests[0] for one in requests) else None
-    # Only each pod's first init container is needed, because all later containers follow it too.
+    # Only each pod's first matching init container is needed, because the containers that follow a later init
+    # container also follow the first.
     first_init = {
         match.pod.key: match for match in reversed(found) if match.container.kind is ContainerKind.INIT
     }

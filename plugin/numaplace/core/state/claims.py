@@ -47,7 +47,7 @@ class Claims:
     first_fit: Mapping[ResourceName, tuple[ClaimedDevice, ...]] = field(default_factory=dict)
     """The devices of each DeviceClass, in the order in which the scheduler allocates them.
 
-    The keys are the resource names of the class.
+    Each key is an extended resource name under which pods can request the class.
     """
 
     def of(self, pod: PodKey, container: str) -> tuple[DeviceBlock, ...]:
@@ -97,7 +97,10 @@ NO_CLAIMS = Claims()
 
 
 def _with_claims(pod: PodUse, claims: PodClaims) -> PodUse:
-    """Add the devices. An init container is appended only if it has devices that no listed container has."""
+    """Return the pod with its claimed devices added to its containers.
+
+    An init container, which the List omits, is appended only if it has devices that no listed container has.
+    """
     unlisted = dict(claims.containers)
     containers = [
         replace(container, devices=(*container.devices, *unlisted.pop(container.name, ())))

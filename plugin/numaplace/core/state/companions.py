@@ -1,8 +1,9 @@
 """Learns from running containers which resources are requested together, and calls them *companions*.
 
-GetPreferredAllocation names one resource. If a container requests a VF and a GPU, and the kubelet allocates
-the VF first, a NUMA node without a free GPU is a bad choice. Without the pod's spec, the best evidence is
-earlier containers with the same number of VFs. This only breaks ties, so a wrong guess rejects no pod.
+GetPreferredAllocation names only one resource. If a container requests a VF and a GPU, and the kubelet
+allocates the VF first, a NUMA node without a free GPU is a bad choice. Without the pod's spec, numaplace
+guesses the container's other resources from earlier containers that had the same number of VFs. The guess
+only breaks ties, so a wrong guess rejects no pod.
 """
 
 from __future__ import annotations

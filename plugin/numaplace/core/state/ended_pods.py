@@ -1,15 +1,18 @@
 """Removes ended pods from the PodResources List, in which kubelets before 1.34 keep them (``server_v1.go``).
 
 Such a kubelet lists a Succeeded, Failed or rejected pod until the pod is deleted. The List call itself
-releases the pod's devices. Its CPUs stay until the CPU manager reconciles, and its memory until the next
-admission, which releases both before it allocates (``removeStaleState``). Kubelet 1.31 also keeps all
-resources of the last pod that it admitted until the next admission (``pendingAdmissionPod``).
+releases the pod's devices. The pod's CPUs stay allocated until the CPU manager reconciles. Its memory stays
+allocated until the next admission, which releases both CPUs and memory before it allocates
+(``removeStaleState``). Kubelet 1.31 also keeps all resources of the last pod that it admitted until the next
+admission (``pendingAdmissionPod``).
+
+This module applies two rules to the List:
 
 - A pod that the API server reports as ended is removed, even if the kubelet has not seen its deletion yet.
 - A pod that loses all its devices has ended too. Its entry is emptied instead of removed, because a List has
   no UIDs, and the entry may soon belong to a new pod of the same name that is under admission.
 
-An entry that gains a resource belongs to such a new pod, and counts again.
+If such an entry later gains a resource, it belongs to a new pod of the same name, and counts again.
 """
 
 from __future__ import annotations
@@ -43,7 +46,8 @@ class EndedPods:
     _applied_uids: frozenset[PodUid] = frozenset()
     """The ended pods whose entries have already been removed once.
 
-    While the API server is unreachable, a pod stays in ``Phases.ended``, and must not remove its successor.
+    While the API server is unreachable, an ended pod stays in ``Phases.ended``. It must not cause the removal
+    of a new pod of the same name.
     """
 
     @property
@@ -65,8 +69,8 @@ class EndedPods:
         grown = [pod for pod in objects.added if pod.key not in shrunk]
         replaced = {pod.key for pod in grown} | (before.keys() - shrunk.keys())
 
-        # Each admission releases the resources of all ended pods. So after one, an entry that still has
-        # resources belongs to an active pod.
+        # Each admission releases the resources of all ended pods. So after an admission, an entry that still
+        # has resources belongs to an active pod.
         admitted = any(has_cpus_or_memory(container) for pod in grown for container in pod.containers)
         emptied = {} if admitted else {key: pod for key, pod in self._emptied.items() if key not in replaced}
         for key, pod in shrunk.items():

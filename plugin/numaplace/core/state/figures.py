@@ -3,8 +3,8 @@
 The figures count GPUs with a near NIC, empty GPU nodes, and *split* containers, which use more NUMA nodes
 than they need.
 
-They follow from the allocation state alone, so a daemon that only observes has them too. ``report`` and
-``assess`` add them up over the nodes. The dashboard computes them from metrics (``hack.dashboard.gain``).
+The figures follow from the allocation state alone, so a daemon that only observes has them too. ``report``
+and ``assess`` add them up over the nodes. The dashboard computes them from metrics (``hack.dashboard.gain``).
 """
 
 from __future__ import annotations
@@ -38,8 +38,9 @@ class Figure:
 class GpuRoom:
     """The GPU nodes on which no GPU is in use, and the healthy ``free`` GPUs of the other nodes.
 
-    A daemon does not know cordons, so a drained node is empty. As for the scheduler, a time slice or MIG
-    instance is a GPU. ``free_shares`` is their part of ``free``.
+    The daemon does not know whether its node is cordoned, so a drained node counts as empty. As in the
+    scheduler, each time slice or MIG instance counts as one GPU. ``free_shares`` says how many of the
+    ``free`` GPUs are such shares.
     """
 
     empty_nodes: Figure = Figure()
@@ -75,7 +76,10 @@ def near_gpus(snapshot: Snapshot, located: LocatedResources, *, flat_bus: bool) 
 
 
 def _unlocated_pairs(team: Team, located: LocatedResources, *, unlocated: list[ResourceName]) -> int:
-    """Return how many GPUs of a ``Team`` can have a NIC of their own, if it has ``unlocated`` resources."""
+    """Return how many GPUs of the team could have a NIC of their own.
+
+    The result is 0 unless the team has devices of an ``unlocated`` resource, whose PCI paths are not known.
+    """
     held = ids_by_resource(block for container in team for block in container.devices)
     if held.keys().isdisjoint(unlocated):
         return 0

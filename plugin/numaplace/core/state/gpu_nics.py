@@ -1,14 +1,15 @@
 """Judges the NICs of running pods, for ``report``, ``assess``, the metrics and the study.
 
-Kubernetes gives a container GPUs and NICs, but does not pair them: NCCL lets each GPU use the nearest ones.
-This module estimates those pairs, and counts only faults that another placement could have avoided. Absolute
-PCI levels would instead blame every pod on a machine whose NICs are all far away, or fewer than its GPUs.
+Kubernetes gives a container GPUs and NICs, but does not pair them: NCCL lets each GPU use the nearest NICs.
+This module estimates those pairs, and counts only faults that another placement could have avoided. Judging
+by the absolute PCI distance would instead blame every pod on a machine whose NICs are all far from its GPUs,
+or that has fewer NICs than GPUs.
 
-- A *team* is the containers whose GPUs and NICs work together, usually one.
-- A *port* is a NIC's link, which all VFs of a PF share. A GPU is one ``Port`` too, with all its shares.
-- A NIC is *near* a GPU if the machine has no nearer one among the resources that the team requested.
-- A *rail* is a resource with a single card, such as ``rail0``. Within its own resource it would always be
-  the nearest, so it is compared with all rails.
+- A *team* is a pod's containers whose GPUs and NICs work together. It is usually a single container.
+- A *port* is a NIC's link, which all VFs of a PF share. A GPU with all its shares is one ``Port`` too.
+- A NIC is *near* a GPU if the machine has no nearer NIC among the resources that the team requested.
+- A *rail* is a resource with a single card, such as ``rail0``. Within its own resource, that card would
+  always be the nearest, so it is compared with the cards of all rails.
 
 For example, one switch has the GPUs ``a b`` and the ports ``p q``, and another has ``c`` and ``r``:
 
@@ -44,13 +45,16 @@ class GpuNics:
     pod: PodUse
     team: Team
     gpus: int
-    """The team's GPUs, but at most as many as it has NICs."""
+    """The number of the team's GPUs, but at most the number of its NICs."""
     far: int
-    """How many of them have no near NIC."""
+    """How many of those GPUs have no near NIC."""
     sharing: int
-    """How many of them share a port with another GPU, although a near port is unused."""
+    """How many of those GPUs share a port with another GPU, although a near port is unused."""
     far_nics: int
-    """The team's NICs that are near none of its GPUs. ``far`` misses them if a GPU also has one near NIC."""
+    """The number of the team's NICs that are near none of its GPUs.
+
+    ``far`` does not reveal such NICs if each GPU also has a near NIC.
+    """
 
 
 def numa_distance(topology: NumaTopology, one: int, other: int) -> int:
@@ -103,9 +107,9 @@ def gpu_nics(snapshot: Snapshot, located: LocatedResources) -> list[GpuNics]:
 class _TeamDevices:
     """A team's devices.
 
-    ``near`` has the machine's near ports for each GPU, and ``usable`` has those of them on which the team has
-    a NIC. ``gpus`` is the number of GPUs that can have a NIC of their own, so a pod with 8 GPUs and 2 VFs has
-    2.
+    ``near`` maps each of the team's GPUs to the machine's ports that are near it. ``usable`` keeps only the
+    ports on which the team has a NIC. ``gpus`` is the number of GPUs that can have a NIC of their own. For
+    example, it is 2 for a pod with 8 GPUs and 2 VFs.
     """
 
     def __init__(self, pod: PodUse, team: Team, machine: _Machine) -> None:
@@ -141,7 +145,8 @@ def _assign_ports(
 class _Machine:
     """The GPUs and NIC ports that have a PCI path.
 
-    A resource of one card counts among the ``rails`` only if it is the nearest such card of some GPU.
+    A resource with a single card counts among the ``rails`` only if, for some GPU, no other such resource is
+    nearer.
     """
 
     def __init__(self, topology: NumaTopology, located: LocatedResources) -> None:

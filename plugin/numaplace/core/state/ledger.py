@@ -26,10 +26,17 @@ from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, Pod
 from numaplace.core.state.list_change import ListChange
 
 GRANT_GRACE_SECONDS = 30.0
-"""Longer than the admission of many containers with slow vendor plugins, but shorter than most pods run."""
+"""How long a grant without a known pod may stay in flight.
+
+This is longer than it takes to admit many containers with slow vendor plugins, but shorter than most pods
+run.
+"""
 
 MAX_FREED_PER_RESOURCE = 1024
-"""Only this many of the most recently freed devices keep their time. The others count as long free."""
+"""Only this many of the most recently freed devices keep the time at which they became free.
+
+The other devices count as free for the longest time.
+"""
 
 _LOST_POD: PodKey = ("", "")
 """Stands for a pod that has ended. No List has this key, so its grants expire at the next List."""
@@ -86,7 +93,10 @@ class GrantLedger:
         return replace(self, _preference=preference)
 
     def without_preference(self) -> GrantLedger:
-        """Forget that response, because the next Allocate may come from a restarted kubelet."""
+        """Forget the last GetPreferredAllocation response.
+
+        The next Allocate call may come from a restarted kubelet, and so need not belong to that response.
+        """
         return replace(self, _preference=None)
 
     def granted(
@@ -135,7 +145,10 @@ class GrantLedger:
         }
 
     def with_suspects(self, suspects: Mapping[Grant, frozenset[PodKey]]) -> GrantLedger:
-        """Note the pods that may have these grants' devices. If there are none, ``after_list`` frees them."""
+        """Note the pods that may have the devices of these grants.
+
+        If a grant has no such pod, ``after_list`` frees its devices.
+        """
         judged = {
             grant: replace(grant, suspects=pods, pod=None if pods else _LOST_POD)
             for grant, pods in suspects.items()
@@ -205,7 +218,8 @@ class GrantLedger:
 
         They are free, even if they were ``listed`` or granted before.
 
-        An aligning kubelet offers only the devices of some NUMA nodes, so nothing follows for the other ids.
+        A kubelet with an aligning policy offers only the devices of some NUMA nodes, so ids that are not
+        offered may be free too. Their state is left unchanged.
         """
         held = self._grants.get(resource, {})
         stale = (ids & listed.get(resource, NO_IDS)) | ids.intersection(held)
@@ -279,9 +293,10 @@ def _without_freed_times(freed: Freed, resource: ResourceName, ids: Ids) -> Free
 
 
 def _with_freed_times(freed: Freed, resource: ResourceName, ids: Ids, *, now_seconds: float) -> Freed:
-    """Record the time for ids that have none yet.
+    """Record the time at which the ids became free, unless they already have such a time.
 
-    An ended pod may stay listed after its devices were offered.
+    An id can be reported as free twice, because an ended pod may stay in the List after the kubelet has
+    offered its devices.
     """
     times = freed.get(resource, {})
     new = ids.difference(times)

@@ -58,7 +58,7 @@ class ListChange:
     is_after_restart: bool = False
     """Whether this is the first List of a restarted kubelet.
 
-    It admits all pods again, so all count as new.
+    A restarted kubelet admits all pods again, so all pods count as new.
     """
     _objects: PodObjects = field(default_factory=PodObjects, repr=False, compare=False)
 

@@ -71,7 +71,10 @@ def measure(
 
 
 def unpinned_containers(snapshot: Snapshot, specs: Iterable[Pod]) -> dict[PodKey, dict[str, int]]:
-    """Return, by pod, the containers that are eligible for exclusive CPUs and have none, with their CPUs."""
+    """Return the containers that are eligible for exclusive CPUs and have none.
+
+    The result maps each pod to these containers, and each container to the number of CPUs that it requests.
+    """
     pinned = {(pod.key, one.name) for pod in snapshot.pods for one in pod.containers if one.cpus}
     found: dict[PodKey, dict[str, int]] = defaultdict(dict)
     for pod in specs:

@@ -1,6 +1,6 @@
 """Finds containers that use more NUMA nodes than their resources would need on an empty node.
 
-This is the one definition of a *split* container, for Events, the commands and the metrics.
+This is the project's only definition of a *split* container. Events, the commands and the metrics use it.
 
 NICs are meant to follow GPUs to any NUMA node. So they do not make a container split if their resource has no
 NICs nearer to the GPUs.
@@ -93,7 +93,10 @@ def amounts_with_topology(snapshot: Snapshot, container: ContainerUse) -> Amount
 
 
 def least_width(snapshot: Snapshot, amounts: Amounts, *, below: int) -> int:
-    """Return the fewest NUMA nodes with the capacity for these amounts; 0 unless that is below ``below``."""
+    """Return the smallest number of NUMA nodes that has the capacity for these amounts.
+
+    Only numbers less than ``below`` are tried. The result is 0 if none of them suffices.
+    """
     nodes = snapshot.topology.nodes
     for size in range(1, below):
         if comb(len(nodes), size) > MAX_COMBINATIONS:

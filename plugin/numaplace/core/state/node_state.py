@@ -58,9 +58,10 @@ class NodeState:
     served_by_others: frozenset[ResourceName] = frozenset()
     """The resources that numaplace is configured to serve, but that another plugin serves."""
     bypass_counts: Mapping[ResourceName, int] = field(default_factory=dict)
-    """For each of our resources, how many Lists since its last grant showed new allocations without a grant.
+    """For each of our resources, the number of Lists that showed new allocations without a grant.
 
-    Such Lists indicate that the kubelet calls another plugin for the resource.
+    The count restarts at each grant of the resource. Such Lists indicate that the kubelet calls another
+    plugin for the resource.
     """
     located: LocatedResources = field(default_factory=dict)
     """The kind and the PCI positions of the devices of all resources, including those of other plugins."""
@@ -79,7 +80,8 @@ class NodeState:
     def observed(self, observation: Observation, specs: Callable[[], Specs] | None = None) -> NodeState:
         """Note a List.
 
-        ``specs`` is a function, because few Lists need them; it is ``None`` without a source.
+        ``specs`` returns the pods' specs. It is a function, because few Lists need the specs. It is ``None``
+        if the daemon has no source of specs.
         """
         before = self.listed.observation
         pods = without_reserved_cpus(
@@ -258,13 +260,19 @@ class NodeState:
         return self.logs.stability.changing_pods(self.listed.taken_at_seconds)
 
     def may_be_admitting_until(self, resources: Collection[ResourceName], *, specs: Specs) -> float | None:
-        """Return until when the kubelet may call for these resources for a listed pod; else ``None``."""
+        """Return the time until which the kubelet may request these resources for a listed pod.
+
+        Return ``None`` if no listed pod may still be under admission for them.
+        """
         return self.logs.stability.may_be_admitting_until(
             self.listed, may_request=lambda pod: may_still_request(pod, resources, specs=specs)
         )
 
     def incoming_pods(self, specs: Specs) -> tuple[Pod, ...]:
-        """Return the pods that are bound to the node, and are not listed yet or among ``changing_pods``."""
+        """Return the pods that are bound to the node, and that are either not listed yet or still changing.
+
+        The second kind are the ``changing_pods``.
+        """
         return self.logs.announced.incoming_pods(specs, self.listed, changing_pods=self.changing_pods)
 
     @property
@@ -275,10 +283,10 @@ class NodeState:
     def unlisted_or_in_flight(self, *, but: tuple[ResourceName, Ids] | None = None) -> IdsByResource:
         """Return the ``unlisted`` devices and those in flight, except the devices ``but``.
 
-        Use this only when the List should show all other grants: either ``but`` are the devices of the
-        container under admission, or no admission has run for a while. A device in the result then belongs to
-        an init container, or is free again after a failed admission. The List does not show which is the
-        case.
+        Use this only when the List should show all other grants. That is the case if ``but`` are the devices
+        of the container under admission, or if no admission has run for a while. A device in the result then
+        either belongs to an init container, or is free again after a failed admission. The List does not show
+        which of the two is the case.
         """
         found = dict(self.unlisted)
         for resource, ids in self.ledger.in_flight().items():
@@ -383,14 +391,18 @@ class NodeState:
     def _guess_pending(
         self, resource: ResourceName, size: int, *, allocated: Collection[ResourceName]
     ) -> Amounts:
-        """Return the other devices that earlier containers with this request had, and this one lacks."""
+        """Guess which other devices the container still needs.
+
+        The guess consists of the resources that earlier containers with the same request had, except those
+        that are already ``allocated`` to this container.
+        """
         usual = self.logs.companions.companions(resource, size)
         return {name: amount for name, amount in usual.items() if name not in allocated}
 
     def granted_to(self, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
         """Return the container of the latest grant.
 
-        The List must have been requested during its admission.
+        The latest List must have been requested during that container's admission.
         """
         return attribute(self._under_admission(resource, self.ledger.previous), resource, size, specs=specs)
 

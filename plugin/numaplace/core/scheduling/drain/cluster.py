@@ -1,6 +1,7 @@
 """The Nodes, pods and disruption budgets of a cluster, with the fields that decide where a pod can run.
 
-Amounts are the scheduler's: ``cpu`` is in thousandths, and each pod requests one of ``pods``.
+Amounts are counted as in the scheduler: ``cpu`` is in millicores, and each pod requests one unit of the
+resource ``pods``.
 """
 
 from __future__ import annotations
@@ -103,9 +104,9 @@ class Spread:
 
 @dataclass(frozen=True, slots=True)
 class Constraints:
-    """A pod's required conditions on its node. One of the ``node_terms`` must match, if there are any.
+    """A pod's required conditions on its node. If there are ``node_terms``, one of them must match.
 
-    Only a pod that waits for a node has its pod ``affinity`` here.
+    The inter-pod ``affinity`` is filled in only for a pod that is not scheduled yet.
     """
 
     node_selector: Selector = ()
@@ -163,8 +164,8 @@ class Owner:
 class ClusterPod:
     """A pod. ``node`` is empty until it is scheduled.
 
-    ``unchecked`` names its conditions that ``constraints`` lacks, such as "host port 80". ``empty_dirs`` and
-    ``ephemeral_volumes`` name the volumes that are deleted with the pod.
+    ``unchecked`` names the pod's scheduling conditions that ``constraints`` cannot express, such as "host
+    port 80". ``empty_dirs`` and ``ephemeral_volumes`` name the volumes that are deleted with the pod.
     """
 
     namespace: str
@@ -204,7 +205,10 @@ class Budget:
 
 
 class Cluster:
-    """The objects with their indexes. Only ``pods_on`` has the pods that have ended."""
+    """The cluster's Nodes, pods and disruption budgets, with indexes.
+
+    Pods that have ended appear only in ``pods_on``.
+    """
 
     def __init__(
         self, nodes: Iterable[ClusterNode], pods: Iterable[ClusterPod], *, budgets: Iterable[Budget] = ()

@@ -1,7 +1,8 @@
 """The conditions that a node must meet for a request, and for the Pending pod that has this request.
 
-A request such as ``gpu=8`` does not show that its pod selects one GPU model and needs 96 CPUs. Without those
-conditions, a plan could free a node of another model, or an empty node of that model could hide all plans.
+A request such as ``gpu=8`` does not show that its pod selects a certain GPU model and needs 96 CPUs. Without
+those conditions, a plan could free a node with another GPU model. An empty node with another model could also
+make it seem that no plan is needed.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ def matching_pods(cluster: Cluster, request: Amounts) -> list[ClusterPod]:
 
 
 def distinct_pods(pods: Sequence[ClusterPod]) -> Iterator[ClusterPod]:
-    """Yield one pod for all that need the same of a node, such as the pods of a Job."""
+    """Yield one pod for each set of pods with equal constraints and requests, such as the pods of a Job."""
     seen = set()
     for pod in pods:
         key = pod.constraints, frozenset(pod.requests.total.items())
@@ -58,13 +59,14 @@ class Demand:
             return True
         if self.mismatch(node) or not self.accepts_neighbours(node):
             return False
-        # The daemon has found the request's resources. Those that the Node lacks belong to DRA drivers.
+        # The daemon has found room for the resources of the request. If the Node object does not list such a
+        # resource, it belongs to a DRA driver, and does not count as lacking.
         if any(one in node.allocatable or one not in self.request for one in self.lacking(name)):
             return False
         return self.aligned == self.request or alignment.has_room(name, self.aligned, without=())
 
     def mismatch(self, node: ClusterNode) -> str:
-        """Return why no eviction can make the node suitable, or an empty string if one may.
+        """Return why the node is unsuitable whatever is evicted, or an empty string if evictions may help.
 
         The reason continues a sentence that begins with the node's name.
         """
@@ -74,7 +76,8 @@ class Demand:
             return f"does not match the node selector or affinity of {self.pod}"
         if self.pod and not self.pod.constraints.tolerates(node.taints):
             return f"has a taint that {self.pod} does not tolerate"
-        # An eviction can only lift a per-node limit, because the replacement may stay in the same zone.
+        # An eviction can lift only a limit per node. It cannot lift a limit per zone, because the evicted
+        # pod's replacement may stay in the same zone.
         if not all(limit.on(node) for limit in self._limits if limit.topology_key != _HOSTNAME):
             return NEIGHBOURS
         return ""

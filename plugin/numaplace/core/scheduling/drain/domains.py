@@ -51,9 +51,11 @@ def domain_limits(
 def affinity_limits(
     cluster: Cluster, pod: ClusterPod, *, evicted: Collection[ClusterPod]
 ) -> Iterator[DomainLimit]:
-    """Follow ``satisfyPodAffinity``, for one new pod: each of its domains needs a pod that matches all terms.
+    """Yield the limits that inter-pod affinity puts on one new pod, following ``satisfyPodAffinity``.
 
-    The first of several pods that select each other may take any node with the terms' labels.
+    For each term, the new pod's domain must already have a pod that matches all terms. There is one
+    exception: if no such pod exists and the new pod matches its own terms, it may take any node that has the
+    terms' topology labels.
     """
     if not (terms := pod.constraints.affinity):
         return
@@ -86,7 +88,8 @@ def _spread_limit(
 ) -> DomainLimit:
     """Follow ``PodTopologySpread.Filter``: a domain may have ``maxSkew`` more pods than the emptiest one.
 
-    Replacements can raise that minimum. This is ignored, so the limits hold in any order.
+    The replacements of evicted pods can raise the count of the emptiest domain. That effect is ignored, so
+    that the limits hold in whichever order the replacements are scheduled.
     """
     constraints, key = new.constraints, spread.term.topology_key
     domain_of = {

@@ -11,14 +11,19 @@ from numaplace.core.scheduling.drain.cluster import CORDON, Cluster, ClusterPod,
 from numaplace.core.scheduling.drain.selectors import exact_selector, matches
 
 _MOVABLE_KINDS = ("ReplicaSet", "ReplicationController")
-"""Their pods are interchangeable. A StatefulSet's pod may have a local volume, or be one rank of a gang."""
+"""The kinds of controller whose pods are interchangeable.
+
+StatefulSet is not among them, because its pod may have a local volume, or be one rank of a gang.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """The replicas of one controller on one node. They have the same labels, so they can only leave together.
+    """The replicas of one controller on one node.
 
-    ``selector`` also matches the ``inactive`` pods: replicas there that have ended or are terminating.
+    They have the same labels, so the label ``selector`` for ``kubectl drain`` can only evict them together.
+    It also matches the ``inactive`` pods, which are the controller's pods on that node that have ended or are
+    terminating.
     """
 
     owner: Owner

@@ -47,13 +47,19 @@ class Plan:
 
     @property
     def cost(self) -> tuple[bool, int]:
-        """A plan whose constraints are all checked is better than a shorter one."""
+        """The sort key of a plan; lower is better.
+
+        A plan whose constraints are all checked is better than a plan with fewer evictions.
+        """
         return any(step.unchecked for step in self.steps), sum(len(step.group.pods) for step in self.steps)
 
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """Why a node cannot be freed. ``reason`` continues a sentence about the pod, or else about the node."""
+    """Why a node cannot be freed.
+
+    ``reason`` continues a sentence that begins with ``pod``, or with ``node`` if there is no pod.
+    """
 
     node: str
     reason: str
@@ -73,7 +79,7 @@ class _Candidate:
 
 
 class Planner:
-    """Plans for one demand."""
+    """Finds the cheapest plan that frees a node for one ``Demand``."""
 
     def __init__(self, cluster: Cluster, alignment: Alignment, *, demand: Demand) -> None:
         self._cluster, self._alignment, self._demand = cluster, alignment, demand
@@ -81,7 +87,8 @@ class Planner:
         nodes = [node for node in cluster.nodes.values() if node.is_in_service]
         self._empty = {node.name: node for node in nodes if cluster.is_empty(node.name, devices)}
         in_use = [node for node in nodes if node.name not in self._empty]
-        # To fill one empty node for another gains nothing, unless the pod cannot run on the first.
+        # Moving replicas to an empty node in order to empty another node gains nothing, unless the large pod
+        # cannot run on the node that is already empty.
         unsuitable = [node for node in self._empty.values() if demand.mismatch(node)]
         self._destinations = Destinations(cluster, alignment, nodes=in_use + unsuitable)
 

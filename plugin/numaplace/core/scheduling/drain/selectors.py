@@ -54,8 +54,9 @@ def matches(selector: Selector, labels: Labels) -> bool:
 def exact_selector(selected: Sequence[Labels], others: Iterable[Labels]) -> str | None:
     """Return a selector for all of ``selected`` and none of ``others``; ``None`` if labels cannot do that.
 
-    ``kubectl drain`` takes neither names nor a namespace. The selector always has the replicas' revision, or
-    else all their labels, so that it also spares the pods that reach the node before the command runs.
+    ``kubectl drain`` can select pods only by labels, and not by name or namespace. The selector always
+    includes the replicas' revision label or, if they have none, all their common labels. That way it also
+    spares other pods that reach the node before the command runs.
     """
     common = dict(set.intersection(*(set(labels.items()) for labels in selected)))
     if not common:

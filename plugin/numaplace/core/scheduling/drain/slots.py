@@ -1,13 +1,15 @@
 """Whether the replacements of evicted replicas find room, whichever nodes the scheduler chooses.
 
-It is not enough that some assignment exists. Take replicas with 4 GPUs and with 1, and nodes with 4 and 1
-free. If the small replica comes first, the scheduler gives it the emptier node, and the large one stays
-Pending.
+It is not enough that some assignment exists. For example, one replica needs 4 GPUs and another needs 1. One
+node has 4 free GPUs and another has 1. If the small replica comes first, the scheduler gives it the emptier
+node, and the large replica stays Pending.
 
-A *slot* is aligned room for one replica of a group. A *rival* is a replica of another group that may be
-scheduled earlier. A group is safe if it has a slot for each replica after each rival has taken as many slots
-as it can. Above, the large replica has one slot, so it must have no rival. The small one has five, of which
-the large one takes four. So the plan works if it evicts the large replica first.
+A *group* is the replicas of one controller on the drained node. A *slot* is aligned room for one replica of a
+group. A *rival* is a replica of another group that may be scheduled earlier. A group is safe if it still has
+a slot for each replica after each rival has taken as many slots as it can.
+
+In the example, the large replica has one slot, so it must have no rival. The small replica has five slots, of
+which the large replica takes four. So the plan works if it evicts the large replica first.
 """
 
 from __future__ import annotations
@@ -39,7 +41,10 @@ class Destinations:
         self._cluster, self._alignment, self._nodes = cluster, alignment, nodes
 
     def room_for(self, group: Group, rivals: Sequence[ClusterPod] = ()) -> tuple[str, ...]:
-        """Return nodes that together have enough slots, or none. The search ends at the first such set."""
+        """Return nodes that together have enough slots for the group; empty if there are not enough slots.
+
+        The search stops as soon as the nodes found so far suffice.
+        """
         nodes, total = [], 0
         taken = [0] * len(rivals)
         for node, slots in self._slots(group):
