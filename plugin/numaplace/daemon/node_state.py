@@ -1,7 +1,8 @@
 """Holds the node's current ``NodeState``. That value is immutable, so each event replaces it.
 
 A *bridge* is a set of GPUs that NVLink connects directly. A *List* is a response of the kubelet's
-PodResources API, with the resources of each pod.
+PodResources API, with the resources of each pod. Most methods only call a method of
+``core.state.node_state.NodeState``, where the events are explained.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from numaplace.util.subscribers import Subscribers
 
 
 class NodeStateHolder:
-    """Applies the events of ``core.state.node_state`` to ``now``, on the event loop.
+    """Holds the current state in ``now``, and replaces it after each event. Use it on the event loop.
 
     ``clock`` is monotonic, in seconds.
     """
@@ -35,7 +36,10 @@ class NodeStateHolder:
         self.first_list = asyncio.Event()
         """Set by the first PodResources List, or when a wait for it has timed out."""
         self.on_granted: Subscribers[[]] = Subscribers()
-        """Called while the kubelet may wait for Allocate's response, so subscribers must return at once."""
+        """Its subscribers are called after each allocation.
+
+        The kubelet may still be waiting for the response to Allocate, so they must return at once.
+        """
         self.on_claims: Subscribers[[]] = Subscribers()
         self.on_bridges: Subscribers[[]] = Subscribers()
 
@@ -90,7 +94,10 @@ class NodeStateHolder:
         )
 
     def granted(self, resource: ResourceName, ids: Sequence[DeviceId]) -> float:
-        """Record a response to Allocate. Return the time from which a newly sent List shows its pod."""
+        """Record a response to Allocate.
+
+        Return a time in seconds: a List that is requested after that time shows the allocation's pod.
+        """
         now_seconds = self._clock()
         self.now = self.now.granted(resource, ids, now_seconds=now_seconds)
         self.on_granted()
@@ -109,7 +116,7 @@ class NodeStateHolder:
         self.now = self.now.written(checkpoint, since=since or self.now)
 
     def announced(self, specs: Specs) -> bool:
-        """Note the pods of the API server; return whether one that was known has gone."""
+        """Record the pods that the API server reports; return whether a formerly reported pod is gone."""
         before = self.now.logs.announced.known
         self.now = self.now.announced(specs, now_seconds=self._clock())
         return not before <= self.now.logs.announced.known

@@ -2,17 +2,19 @@
 
 A kubelet creates its device plugin socket first. It then registers, and writes its status even if nothing has
 changed (``Kubelet.Run``, ``tryUpdateNodeStatus``). In between, the Node has the previous kubelet's version.
-A daemon that took 1.37 for a kubelet 1.34 would attach in a way that loses all devices at its next exit.
+The version decides how numaplace attaches to a vendor plugin (``core.attaching``). If the daemon mistook a
+kubelet 1.34 for 1.37, the node would lose all of the plugin's devices when the daemon next exits.
 
 Each status has a *heartbeat*: the ``lastHeartbeatTime`` of the condition ``Ready``, in whole seconds. It
 comes from the node's own clock, as the socket's time does. For a socket that was created at 10.7 s:
 
-- A heartbeat of 11 or later is the running kubelet's. Its age does not matter: a settled node writes its
-  status only every five minutes.
-- A heartbeat of 9 or earlier is the previous kubelet's, so the daemon waits for up to ``PATIENCE_SECONDS``.
-- A heartbeat of 10 can be either's. After a restart, it counts once the socket is ``SETTLE_SECONDS`` old. So
-  does a status without a heartbeat, and any status while one of the two times is in the future, because the
-  clock was set back.
+- A heartbeat of 11 or later was written by the running kubelet. Its age does not matter: a settled node
+  writes its status only every five minutes.
+- A heartbeat of 9 or earlier was written by the previous kubelet, so the daemon waits for a newer status for
+  up to ``PATIENCE_SECONDS``.
+- A heartbeat of 10 may come from either kubelet. If the daemon has seen the kubelet restart, it accepts such
+  a status only once the socket is ``SETTLE_SECONDS`` old. The same rule applies if the status has no
+  heartbeat, or if the heartbeat or the socket's time is in the future because the clock was set back.
 """
 
 from __future__ import annotations
@@ -32,17 +34,20 @@ if TYPE_CHECKING:
 
 POLL_SECONDS = 0.25
 SETTLE_SECONDS = 2.0
-"""A kubelet that reaches its API server has written its status by then."""
+"""A kubelet that can reach its API server writes its status within this time after its start."""
 PATIENCE_SECONDS = 30.0
-"""After an outage of the API server, the kubelet retries within 10 seconds. So this time counts from the
-first response with an old status, and not from the kubelet's start.
+"""How long to wait for the running kubelet's status, before the version in an old status is used.
+
+The time counts from the first response with an old status, and not from the kubelet's start. The API server
+may have been unavailable until then, and the kubelet retries within 10 seconds after such an outage.
 """
 
 
 class NodeVersion:
-    """``fetch`` reads the Node, or raises ``PeerError``. ``clock`` is monotonic, in seconds.
+    """Reads the version of the running kubelet from the Node.
 
-    ``is_outdated`` is true if the last version was that of an old status, for lack of a better one.
+    ``fetch`` reads the Node, or raises ``PeerError``. ``clock`` is monotonic, in seconds. ``is_outdated`` is
+    true if the last status that was read had been written by the previous kubelet.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""Values derived from a configuration: the keys that need a new node, and resources' settings."""
+"""Derives from a configuration the settings that a reload compares, and those that it applies."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Builds the daemon's ``NodeView`` on demand."""
+"""Builds the daemon's ``NodeView``: a snapshot of the node's resources and their use, for reports."""
 
 from __future__ import annotations
 

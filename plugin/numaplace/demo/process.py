@@ -28,7 +28,10 @@ def exit_with_parent():
 threading.Thread(target=exit_with_parent, daemon=True).start()
 runpy.run_module("numaplace", run_name="__main__")
 """
-"""``python -m numaplace`` that dies with its parent: even SIGKILL closes the parent's end of stdin."""
+"""A program that runs ``python -m numaplace``, and kills itself when its parent exits.
+
+It notices the exit by reading stdin: the parent's end of that pipe is closed even by a SIGKILL.
+"""
 
 
 class DaemonProcess:
@@ -124,7 +127,7 @@ async def running_daemon(config: Path) -> AsyncIterator[DaemonProcess]:
         try:
             await daemon.stop()
         finally:
-            # Still running if the stop was cancelled.
+            # The daemon is still running if the call of ``stop`` was cancelled.
             daemon.send(signal.SIGKILL)
             await daemon.ended()
             await reading

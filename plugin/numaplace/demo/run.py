@@ -1,8 +1,9 @@
-"""``numaplace demo``: the same pods under each setting, on an emulated kubelet with the real daemon.
+"""``numaplace demo``: admits the same pods under each setting, on an emulated kubelet with the daemon.
 
-The daemon is a child process. Its devices are declared, and it gets the pods' specs from the Pods API, as
-in an installation. The emulator follows the kubelet's allocation steps for Topology Manager policy ``none``,
-and the result is read back through PodResources. The machine is simulated, and random choices have a seed.
+The real daemon runs as a child process. It reads its devices from files (the source ``declared``). It gets
+the pods' specs from the Pods API, as in an installation. The emulator follows the kubelet's allocation steps
+for Topology Manager policy ``none``, and the result is read back through PodResources. The machine is
+simulated, and random choices have a seed.
 """
 
 from __future__ import annotations
@@ -38,7 +39,10 @@ from numaplace.util.errors import InputError, PeerError
 HANG_SECONDS = 120.0
 """The limit of each wait. Only a hung daemon takes this long, because an exit is noticed at once."""
 MAX_TMPDIR_BYTES = 28
-"""Below a longer directory, the daemon's socket paths exceed the 107 bytes that Linux allows."""
+"""The longest path of the temporary directory.
+
+With a longer one, the daemon's socket paths would exceed the 107 bytes that Linux allows.
+"""
 RUNS_AT_A_TIME = 2
 """A run mostly waits for its daemon's start, which keeps one core busy."""
 
@@ -170,7 +174,10 @@ def _full_nodes_text(held: Held, resource: ResourceName) -> str:
 
 
 async def reason_of(resource: ResourceName, admission: AdmissionResult, daemon: DaemonProcess) -> str:
-    """Return the daemon's reason for the pod's devices. It logs that after its response, so this waits."""
+    """Return the daemon's reason for the choice of the pod's devices.
+
+    The daemon logs the reason after its response, so this function waits for the log line.
+    """
     granted = {one for devices in admission.containers.values() for one in devices.get(resource, ())}
 
     def is_preferred_call(call: Call) -> bool:

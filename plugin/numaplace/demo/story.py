@@ -1,4 +1,4 @@
-"""The demo's node and pods: small enough to follow by eye, and different under every strategy."""
+"""The demo's node and pods. They are few enough to follow, and each strategy places them differently."""
 
 from __future__ import annotations
 
@@ -112,7 +112,8 @@ def configuration(setting: DemoSetting, *, root: Path) -> dict[str, object]:
     return {
         "strategy": str(setting.strategy or Strategy.NONE),
         "weights": setting.weights,
-        # A late List on a busy machine would split a container, but the demo shows placement.
+        # On a busy machine, a PodResources List could miss the default deadline, and a container's devices
+        # could then be split across NUMA nodes. The demo is meant to show placement, so it waits longer.
         "deadline": "10s",
         "resources": [
             {"name": VF, "declared": {"file": str(root / "vfs.yaml")}},

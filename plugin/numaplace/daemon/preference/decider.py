@@ -5,12 +5,15 @@ has begun, and therefore shows the pod under admission. It then waits for that p
 List and the kubelet's Pods API share half of the deadline. If the List is late, the previous one is used, and
 a metric counts that.
 
-An error response would reject the pod. So any other failure is also caught, counted and logged. The response
-is then the vendor plugin's choice, or else the must-include ids and the first available ids.
+A *vendor plugin* is another device plugin, such as NVIDIA's, to which numaplace forwards the kubelet's calls.
 
-Two kinds of time do not count towards the deadline. One is calls to vendor plugins, for which the kubelet
-would also wait without numaplace. The other is the time in which the daemon waits for a CPU
-(``util.patience``); computations have a limit in CPU time instead.
+An error response would make the kubelet reject the pod. So unless a pod is rejected on purpose
+(``PodRefusedError``), every failure is caught, counted and logged. The response is then the vendor plugin's
+choice, or else the must-include ids and the first available ids.
+
+Two kinds of time do not count towards the deadline. The first is the time of calls to vendor plugins, for
+which the kubelet would also wait without numaplace. The second is the time in which the daemon waits for a
+CPU (``util.patience``). Computations have a limit in CPU time instead.
 """
 
 from __future__ import annotations
@@ -59,7 +62,10 @@ PLAN_SHARE = 0.85
 CLAIMS_SHARE = 0.7
 """The fraction of the deadline after which a decision stops waiting for the pod's DRA claims."""
 STARVED_SECONDS = 0.2
-"""A decision that waits longer than this for a CPU counts as starved. It needs about 5 ms of CPU time."""
+"""A decision that waits longer than this for a CPU counts as starved.
+
+For comparison, a decision needs about 5 ms of CPU time.
+"""
 VENDORS_SECONDS = 45.0
 """The limit for all calls to vendor plugins in one decision. Each call also has the relay's own limit."""
 
@@ -116,14 +122,17 @@ class Planner(Protocol):
     def plan_for(
         self, pod: Pod, container: str, *, interrupt: Interrupt, chosen: IdsByResource | None = None
     ) -> int:
-        """Reserve the container's CPUs, and return the mask of their NUMA nodes; 0 for any.
+        """Reserve the container's CPUs, and return the mask of their NUMA nodes; 0 means any node.
 
         ``chosen`` are devices that the container is about to get. Raises ``PodRefusedError`` if the pod must
         be rejected because it cannot be aligned. ``interrupt`` may end the planning with ``TimeoutError``.
         """
 
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
-        """Return how many CPUs the pod can get on each NUMA node; empty unless they follow its devices."""
+        """Return how many CPUs the pod can get on each NUMA node.
+
+        The result is empty unless the pod's CPUs are placed according to its devices.
+        """
 
     def rejection(self, pod: Pod) -> str:
         """Return why ``plan_for`` would reject the pod now; empty if it would not. Reserves nothing."""
@@ -178,9 +187,10 @@ class Decider:
         self._advance: AdvancePlacement | None = None
 
     def serves(self, resource: ResourceName, served: Served | None) -> None:
-        """Register a resource, so that its devices can be chosen ahead during the call for another resource.
+        """Register a resource that numaplace serves, or remove it if ``served`` is ``None``.
 
-        ``None`` removes the resource.
+        A pod's devices of a registered resource can be chosen in advance, during the kubelet's call for
+        another of the pod's resources.
         """
         if served is None:
             self._served.pop(resource, None)
@@ -242,7 +252,8 @@ class Decider:
         available = call.available.difference(call.must_include) if call.must_include else call.available
         topology = self._node_state.now.topology
         deadline_seconds = facts.settings.deadline_seconds
-        # The pod is identified even if it takes all available devices, because its other devices follow them.
+        # The pod is identified even if it takes all available devices and nothing is left to choose, because
+        # its devices of other resources are placed near these.
         async with patient_timeout(deadline_seconds) as waited:
             # This needs no state, so it runs while the kubelet prepares the List.
             fitting = fitting_masks(
@@ -341,9 +352,9 @@ class Decider:
         return self._pods.specs
 
     async def _wait_for_classification(self, *, seconds: float) -> None:
-        """Wait briefly if a plugin has just registered.
+        """Wait briefly for the classification of the devices of a plugin that has just registered.
 
-        Until then, its vGPUs would be packed as whole GPUs.
+        Without the classification, the plugin's vGPUs would be packed as if they were whole GPUs.
         """
         located = self._node_state.now.located.values()
         if self._classifier and any(resource.ports and not resource.is_final for resource in located):

@@ -45,7 +45,7 @@ class CallStart:
 
 @dataclass(frozen=True, slots=True)
 class IncomingCall:
-    """The kubelet's request for one container, with the resource's server and the start of the call.
+    """The kubelet's request for one container, with the served resource and the start of the call.
 
     ``available`` is as the kubelet sent it, so it also contains the must-include ids.
     """

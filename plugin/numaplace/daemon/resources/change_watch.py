@@ -10,7 +10,7 @@ from pathlib import Path
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 
 BURST_GAP_SECONDS = 0.2
-"""File events come in bursts, as when a driver is bound. A burst has ended after this long without one."""
+"""File events come in bursts, as when a driver is bound. A pause of this length ends a burst."""
 LONGEST_BURST_SECONDS = 2.0
 
 

@@ -31,7 +31,7 @@ class ResourceSteering(Protocol):
         """
 
     def preference_requested(self, resource: ResourceName) -> bool:
-        """Note a GetPreferredAllocation call; return whether its decision needs a live List."""
+        """Record a GetPreferredAllocation call; return whether it needs a new PodResources List."""
 
     def preferred(self, resource: ResourceName, ids: Collection[DeviceId]) -> None: ...
 

@@ -51,10 +51,12 @@ class Front:
     A front is registered only once: attaching again creates a new one.
 
     - ``ended`` is the reason why the front must leave, or empty.
-    - ``at_once`` makes it leave without waiting for a pause between admissions, because all calls fail.
+    - ``at_once`` is set if all calls to the plugin fail. The front then leaves without waiting for a pause
+      between admissions.
     - ``refusal`` is the reason why the registration failed, or empty.
     - ``bypassed`` is true if a pod got devices without an Allocate call to numaplace.
-    - ``record`` is set for a kubelet before 1.37, which does not return to the plugin by itself
+    - ``record`` is set only for a kubelet before 1.37, which does not return to the plugin by itself. It
+      describes the node just before numaplace attached, and is needed to hand the resource back
       (``core.attaching``).
     """
 

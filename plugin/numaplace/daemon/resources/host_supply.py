@@ -71,7 +71,10 @@ class HostSupply:
         """The removed devices, oldest first. Allocate still accepts them."""
         self._has_scanned = self._complete = False
         self._stable_inputs: object = None
-        """The inputs of the last scan, if processing the same inputs again would change nothing."""
+        """The inputs of the last scan, or ``None`` if they must be processed again.
+
+        If they are set and the next scan has the same inputs, its result is not processed.
+        """
         self._seen: Mapping[DeviceId, Device] = {}
         self._harmless_errors: frozenset[str] = frozenset()
         self._retry = Backoff(first_seconds=RETRY_SECONDS, longest_seconds=math.inf)
@@ -101,7 +104,7 @@ class HostSupply:
             self._scanner.cancel_scan()
 
     async def rescan(self) -> None:
-        """Scan the host once, and update the devices. A failed read does not remove or change any."""
+        """Scan the host once, and update the devices. A failed read removes or changes no device."""
         stable_inputs, self._stable_inputs, self._complete = self._stable_inputs, None, False
         try:
             result = await self._scanner.scan_once()
@@ -212,7 +215,8 @@ class HostSupply:
             return scan
         scanned_ids = {device.id for device in scan.devices}
         self._never_seen -= scanned_ids
-        # A device that the scan excludes permanently belongs to another resource, or to none.
+        # If the scan leaves a device out for a permanent reason, the device belongs to another resource or to
+        # no resource. It gets no placeholder.
         others = {one.id for one in scan.left_out if not one.transient}
         known = self._inventory.tracked.keys() | scanned_ids | others
         unseen = tuple(
@@ -224,7 +228,10 @@ class HostSupply:
         return replace(scan, devices=(*scan.devices, *unseen)) if unseen else scan
 
     def _keep_known_add_new(self, scan: Scan) -> Scan:
-        """Return the known devices unchanged, plus the scan's new ones; a failed scan if none is new."""
+        """Return a scan with the known devices unchanged, plus the new devices that ``scan`` has found.
+
+        If there is no new device, return a failed scan, which changes nothing.
+        """
         known = self._inventory.tracked
         new = tuple(device for device in scan.devices if device.id not in known)
         return replace(scan, devices=(*self._inventory.devices, *new)) if new else Scan(failed=True)

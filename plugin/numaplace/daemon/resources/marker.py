@@ -1,8 +1,9 @@
 """Serves the *marker* ``numaplace.io/numa``: a resource of mock devices that give a container nothing.
 
 Requesting a marker lets steering influence the NUMA node of a container that needs no real device. Markers
-have a topology only during a *turn*, in which the kubelet admits a pod that the binding gate has announced.
-They are not part of the node's state, so no score or report counts them.
+have a topology only during a *turn*, in which the kubelet admits a pod that the binding gate
+(``numaplace.gate``) has announced. Markers are not part of the node's state, so no score or report counts
+them.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from numaplace.daemon.resources.service import ResourceService
 from numaplace.daemon.resources.supply import PutDevices, Supply, allocated_ids
 
 MARKERS = 256
-"""The number of markers. A container needs one, and every device list of a turn contains all of them."""
+"""The number of markers. A container needs one, and each device list in a turn has all markers."""
 
 
 @lru_cache(maxsize=16)

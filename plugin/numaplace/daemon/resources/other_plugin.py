@@ -1,11 +1,14 @@
-"""Detects that another device plugin serves one of numaplace's resources. That plugin then keeps it.
+"""Detects that another device plugin serves one of numaplace's resources, so that numaplace can wait.
 
 The kubelet calls the plugin that registered last, and accepts device lists from any of them. Registering
 beside a working plugin would therefore take the resource from it.
 
 The kubelet does not report which plugin serves a resource. But a resource has healthy devices only while a
-plugin is connected (``PluginDisconnected`` in the device manager). So another plugin serves it if it has
-healthy devices before numaplace's first registration, and no other numaplace daemon listens for it.
+plugin is connected (``PluginDisconnected`` in the device manager). So another plugin serves the resource if
+two conditions hold: the resource has healthy devices before numaplace's first registration, and no other
+numaplace daemon has a socket open for it.
+
+A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
 
 from __future__ import annotations
@@ -22,7 +25,10 @@ from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 
 RESPONSE_SECONDS = 1.0
-"""The timeout of GetAllocatableResources. After it, no other plugin is known, so numaplace registers."""
+"""The timeout of GetAllocatableResources.
+
+If the first call times out, numaplace knows of no other plugin, and registers.
+"""
 
 CERTAIN_SECONDS = 1.0
 """How long the devices must stay healthy before another plugin is reported.
@@ -37,7 +43,7 @@ RETURN_SECONDS = 30.0
 """How long the other plugin may take to register again after a restart of the kubelet."""
 
 SETTLED_SECONDS = 300.0
-"""How long after a registration pods may gain devices without a call, and not indicate another plugin.
+"""For this time after a registration, ``Rival`` ignores devices that pods gain without a call.
 
 A restarted kubelet lists its running pods again one by one, with the devices that they already had.
 """
@@ -94,7 +100,10 @@ class OtherPlugins:
             return None
 
     def _numaplace_listens(self, resource: ResourceName) -> bool:
-        """Return whether another numaplace daemon listens for the resource. This daemon then takes over."""
+        """Return whether another numaplace daemon listens for the resource.
+
+        Such a daemon does not count as another plugin, because this daemon takes the resource over from it.
+        """
         return some_listener(self._watch.directory, f"{socket_prefix(resource)}*.sock")
 
 
@@ -134,7 +143,8 @@ class Vacancy:
         if not self.taken:
             return True
         if kubelet is None or kubelet == self._kubelet:
-            # The same kubelet, or none. If it does not respond, it is exiting or busy, so keep waiting.
+            # The kubelet has not been replaced, or its socket is gone. The resource is vacant only if that
+            # kubelet has responded and still runs. Otherwise it is exiting or busy, so keep waiting.
             return kubelet is not None and served is not None and self.others.listens(kubelet)
         if self._returning is None or self._returning[0] != kubelet:
             self._returning = kubelet, self._clock()

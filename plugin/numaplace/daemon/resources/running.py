@@ -125,7 +125,7 @@ class RunningResource:
 
     @property
     def served_elsewhere(self) -> bool:
-        """Whether another plugin serves the resource. numaplace serves it again when that has exited."""
+        """Whether another plugin serves the resource. numaplace takes over when that plugin exits."""
         return self._vacancy.taken or self._rival.serves
 
     def listed(self, bypass_count: int) -> None:
@@ -183,7 +183,8 @@ class RunningResource:
     async def retire(self) -> None:
         """Stop scanning and registering, but keep responding to calls.
 
-        The next daemon is taking over, and a further device list or registration would displace its own.
+        The next daemon is taking over. A further device list or registration from this daemon would replace
+        that of the next daemon.
         """
         self._retired = True
         self._registrar.retire()
@@ -286,7 +287,8 @@ class RunningResource:
     async def _register_until_withdrawn(self) -> None:
         """Stay registered until the supply withdraws its devices, or attaches to a plugin.
 
-        The stream then ends without a further list, so to the kubelet the plugin has exited.
+        The ListAndWatch stream then ends without a further list, so the kubelet concludes that the plugin has
+        exited.
         """
         registering = asyncio.ensure_future(self._registrar.run())
         registering.add_done_callback(lambda _: self._offer_changed.notify())
@@ -320,8 +322,8 @@ class RunningResource:
     async def _until_ready(self) -> None:
         if self._before_first is not None:
             await self._before_first()
-        # If a vendor plugin is connected to numaplace, healthy devices do not indicate a competitor: the
-        # kubelet may still know that same plugin.
+        # Do not wait if a vendor plugin is connected to numaplace. The healthy devices that the kubelet
+        # reports may then come from that same plugin, so they do not show that a competing plugin exists.
         await self._vacancy.wait(unless=lambda: self._supply.external and not self._supply.away)
 
     def _served_elsewhere_changed(self) -> None:

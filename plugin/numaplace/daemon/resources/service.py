@@ -157,8 +157,8 @@ class ResourceService:
     ) -> Sequence[DeviceId]:
         hidden = self.topology.hidden
         lost = hidden.mixes(available, must_include) and self._steering.lost_alignment(self.resource)
-        # The kubelet may offer more devices than its Topology Manager chose, if steering withheld their NUMA
-        # node in between. Restrict the choice to that NUMA node.
+        # If steering has just withheld the NUMA node that the Topology Manager chose, the kubelet may offer
+        # devices of other NUMA nodes too. Restrict the choice to the NUMA node that it chose.
         if lost or hidden.changed_since(call.at_seconds - DECISION_TO_CALL_SECONDS):
             available = hidden.considered_by_kubelet(available, must_include, size)
         if unusable := self._supply.unusable.difference(must_include):

@@ -25,7 +25,9 @@ After this time, Allocate responds without the files.
 
 
 class SriovSupply(HostSupply):
-    """Also writes a device's file during Allocate. A failed write is reported, and does not fail the pod.
+    """A ``HostSupply`` that also writes each device's device-info file during Allocate.
+
+    A failed write is reported, and does not fail the pod.
 
     Because only Allocate writes, no file is written while another plugin serves the resource. The files
     outlive the daemon: Multus reads them again when a pod's sandbox is recreated.
@@ -60,8 +62,8 @@ class SriovSupply(HostSupply):
             if ids != self._kept and not await self._error_of(partial(self._files.remove_except, ids)):
                 self._kept = ids
         if error := await self._error_of(partial(why_not_writable, self._files.directory)):
-            # The check also finds the cause of the last failed write, and will notice when that is fixed. So
-            # the write's error need not be kept.
+            # This check finds the same problem that made the last write fail, and later checks will notice
+            # when the problem is fixed. So the error of the write need not be kept.
             self._write_error = ""
         self._report(error or self._write_error)
 

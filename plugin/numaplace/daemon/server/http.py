@@ -105,7 +105,7 @@ class HttpServer:
         return self._listener.port
 
     def duplicate(self) -> socket.socket:
-        """Return the listening socket for a successor."""
+        """Return a duplicate of the listening socket, for the server that replaces this one."""
         return self._listener.duplicate()
 
     async def close(self) -> None:

@@ -9,7 +9,8 @@ from typing import Final, Generic, TypeVar
 PAUSE_FACTOR: Final = 9.0
 """Each rendering is followed by a pause of this many times its duration.
 
-An endpoint thus takes at most a tenth of the time, unless the pause reaches its limit below.
+Rendering one endpoint thus takes at most a tenth of the time, unless the pause is cut short by
+``LONGEST_PAUSE_SECONDS``.
 """
 
 LONGEST_PAUSE_SECONDS: Final = 1.0

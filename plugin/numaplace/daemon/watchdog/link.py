@@ -24,7 +24,10 @@ from numaplace.daemon.watchdog import program
 from numaplace.util.logs import EventLog
 
 LIMIT_SECONDS = 8.0
-"""How long the event loop may stall. That is a hundred times its longest iteration in the benchmarks."""
+"""How long the event loop may stall before the watchdog kills the daemon.
+
+The limit is a hundred times the loop's longest iteration in the benchmarks.
+"""
 
 RECORD = "watchdog-kill"
 """The name of the empty file that the watchdog touches when it kills a daemon."""
@@ -39,7 +42,11 @@ class Watchdog:
         self._next: asyncio.TimerHandle | None = None
 
     def watch(self, record: Path, log: EventLog) -> None:
-        """Send heartbeats for as long as the event loop runs. A later call changes the record's path."""
+        """Send heartbeats for as long as the event loop runs.
+
+        ``record`` is the path of the file that the watchdog touches when it kills the daemon. Call this
+        method again to change the path.
+        """
         if self._next is not None:
             self._next.cancel()
         try:
@@ -62,14 +69,18 @@ def last_kill_seconds(record: Path) -> float:
 
 @contextmanager
 def running_watchdog(*, limit_seconds: float = LIMIT_SECONDS) -> Iterator[Watchdog]:
-    """Run a watchdog for this process. PID 1 forks, so call it before threads or an event loop exist."""
+    """Run a watchdog for this process while the context is open.
+
+    If this process is PID 1, it forks. So call this function before any thread or event loop exists.
+    """
     with ExitStack() as stack:
         beats, their_beats = socket.socketpair(type=socket.SOCK_SEQPACKET)
         stack.enter_context(beats)
         their_stacks, stacks = os.pipe()
         stack.callback(os.close, stacks)
         inherited = (their_beats.detach(), their_stacks)
-        # The watchdog inherits the mask, so a signal during its start is neither lost nor fatal.
+        # Block the daemon's signals. The watchdog inherits the signal mask, so a signal that arrives during
+        # its start is not lost, and does not kill it.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, program.DAEMON_SIGNALS)
         try:
             if os.getpid() == 1:
@@ -89,7 +100,7 @@ def running_watchdog(*, limit_seconds: float = LIMIT_SECONDS) -> Iterator[Watchd
 
 
 def _continue_as_child(inherited: Sequence[int], *, limit_seconds: float) -> None:
-    """Return in a child process; PID 1 becomes the watchdog."""
+    """Fork, and return only in the child, which continues as the daemon. PID 1 becomes the watchdog."""
     if pid := os.fork():
         for descriptor in inherited:
             os.set_inheritable(descriptor, True)  # noqa: FBT003 - it takes no keywords

@@ -1,8 +1,9 @@
 """The watchdog: ``python program.py PID BEATS STACKS LIMIT_SECONDS``.
 
-``BEATS`` is the descriptor of a socket on which the daemon's event loop sends heartbeats. Each holds the path
-of the *record*, an empty file whose modification time tells the next daemon when the last kill happened.
-``STACKS`` is the descriptor of a pipe to which the daemon writes its threads' stacks on ``STACKS_SIGNAL``.
+``BEATS`` is the descriptor of a socket on which the daemon's event loop sends heartbeats. Each heartbeat
+holds the path of the *record*, an empty file whose modification time tells the next daemon when the last kill
+happened. ``STACKS`` is the descriptor of a pipe to which the daemon writes its threads' stacks on
+``STACKS_SIGNAL``.
 
 If the daemon was attached to a vendor's device plugin when it was killed or crashed, the watchdog runs
 ``recover``.
@@ -33,9 +34,10 @@ STACKS_SIGNAL = signal.SIGRTMIN
 KILLED = "the event loop has stopped; the watchdog kills the daemon"
 
 ATTACH_RECORDS = b"attached"
-"""The directory of the records of attached plugins, which is beside the record of a kill.
+"""The name of the directory in which the daemon records the plugins that it is attached to.
 
-This is a copy of the kubelet adapter's constant.
+The directory is beside the file that records a kill. The name is a copy of the kubelet adapter's constant,
+which this file cannot import.
 """
 
 _REPORT_SECONDS = 3.0
@@ -78,8 +80,9 @@ def stalled_seconds(before: Activity, after: Activity, *, interval_seconds: floa
     """Return how much of an interval without a heartbeat counts towards the limit.
 
     A daemon that waits for a CPU, or reads its evicted pages back, is only slow, and a restart would make it
-    slower. Then only the CPU time that it got counts: at 2 % of a core, 0.02 s of each second. An endless
-    loop still reaches the limit that way. Any thread's wait counts, because that thread may hold the GIL.
+    slower. For such a daemon, only the CPU time that it got counts. For example, if it gets 2 % of a core,
+    0.02 s of each second count. An endless loop still reaches the limit that way. It is enough that any one
+    thread waits for a CPU, because that thread may hold the GIL.
     """
     is_working = after.runnable or after.major_faults > before.major_faults
     if after.stopped or not is_working:
@@ -90,7 +93,8 @@ def stalled_seconds(before: Activity, after: Activity, *, interval_seconds: floa
 class _ContinueTimer:
     """A kernel timer that sends SIGCONT to the watchdog unless it is postponed.
 
-    A stop signal for the daemon may reach its whole process group or container, including the watchdog.
+    A stop signal for the daemon may reach its whole process group or container, including the watchdog. The
+    timer then wakes the watchdog, so that it can still kill the daemon.
     """
 
     def __init__(self) -> None:
@@ -111,10 +115,12 @@ class _ContinueTimer:
 
 
 def _wait_for_stall(pid: int, beats: int, *, limit_seconds: float) -> tuple[bytes, bool]:
-    """Wait until the event loop stops or the daemon exits. Return the record's path, and True for a stop.
+    """Wait until the event loop stalls or the daemon exits.
 
-    Intervals are counted instead of reading a clock, so the time in which both processes were suspended, as
-    in a frozen cgroup or a paused virtual machine, is one interval at most.
+    Return the record's path, and whether the event loop has stalled.
+
+    The function counts intervals instead of reading a clock. So if both processes are suspended, as in a
+    frozen cgroup or a paused virtual machine, the whole suspension counts as one interval at most.
     """
     interval_seconds, timer = limit_seconds / BEATS_PER_LIMIT, _ContinueTimer()
     record, stalled = b"", 0.0
@@ -142,8 +148,9 @@ def _is_readable(descriptor: int, *, timeout_seconds: float) -> bool:
 def _kill(pid: int, *, stacks: int, record: bytes) -> None:
     """Write the record and the log line, and then kill the daemon.
 
-    That work is done in threads, which are left behind if the disk or the log blocks. It precedes the kill,
-    because a container or a systemd unit ends with its daemon.
+    The record and the log line are written in threads, which are abandoned if the disk or the log blocks. The
+    writing comes before the kill, because a container or a systemd unit ends with its daemon, and the
+    watchdog ends with it.
     """
     until = time.monotonic() + _REPORT_SECONDS
     try:
@@ -201,7 +208,11 @@ def _read_stacks(pid: int, stacks: int) -> str:
 
 
 def _send(pid: int, number: int) -> None:
-    """Signal the daemon, unless it was this process's parent and has exited: its id may have been reused."""
+    """Send a signal to the daemon.
+
+    If the daemon was this process's parent and has exited, send nothing, because another process may have its
+    id by now.
+    """
     if os.getpid() == 1 or os.getppid() == pid:
         with suppress(ProcessLookupError):
             os.kill(pid, number)
@@ -258,7 +269,7 @@ def _main() -> None:
         time.sleep(_EXIT_POLL_SECONDS)
     if init is None or init.exit_code:
         _recover_if_attached(record)
-    # A thread of the report may still be blocked.
+    # Exit without cleanup, because a thread that ``_kill`` started may still be blocked.
     os._exit((init and init.exit_code) or 0)
 
 

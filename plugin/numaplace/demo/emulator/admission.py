@@ -104,7 +104,8 @@ class Admitter:
                     reply = await self._call_plugin(step, container=container)
                 except PeerError as failure:
                     if failure.code == _NO_RESPONSE:
-                        # The kubelet leaves the devices marked as in use here: the steps must not clean up.
+                        # The kubelet leaves the devices marked as in use in this case. So close the generator
+                        # instead of throwing the error into it, which would make it free them.
                         steps.close()
                         raise
                     step = steps.throw(failure)

@@ -1,15 +1,15 @@
 """An emulated kubelet that serves real gRPC on real sockets, under a directory of the caller's choice.
 
-``device-plugins/kubelet.sock`` serves Registration, ``pod-resources/kubelet.sock`` PodResources, and
-``pods-api/pods-api.sock`` the Pods API. The device plugin client and the device manager follow the kubelet's.
-If the node has a Topology Manager policy, that decides each container's NUMA affinity. Otherwise the caller
-may pass a mask with the pod.
+``device-plugins/kubelet.sock`` serves Registration, ``pod-resources/kubelet.sock`` serves PodResources, and
+``pods-api/pods-api.sock`` serves the Pods API. The device plugin client and the device manager follow the
+kubelet's. If the node has a Topology Manager policy, the policy decides each container's NUMA affinity.
+Otherwise the caller may pass a mask with the pod.
 
 Everything runs on one event loop, with one admission at a time, as in a kubelet. ``start`` creates a task
 that owns the plugins' streams. ``stop`` waits for the admission in progress, and then ends that task.
 
-Not emulated: the scheduler, PreStartContainer, pods waiting for a plugin after a reboot, and the removal of a
-resource five minutes after its plugin has gone.
+The emulator has no scheduler, and does not call PreStartContainer. Unlike a kubelet, it does not make pods
+wait for a plugin after a reboot, and does not remove a resource five minutes after its plugin has gone.
 """
 
 from __future__ import annotations
@@ -76,7 +76,10 @@ class KubeletEmulator:
         unix_target(root / "device-plugins" / "kubelet.sock")
         self.faults = faults
         self.falls_back = True
-        """Set it to false for the behavior of kubelets before 1.37 with several plugins of one resource."""
+        """Whether the kubelet returns to an older plugin of a resource when the newest one disconnects.
+
+        Set it to false to emulate a kubelet before 1.37.
+        """
         self.api_calls: Counter[KubeletMethod] = Counter()
         self.on_publish: Callable[[ResourceName], None] = lambda _: None
         self.device_plugins_dir = root / "device-plugins"

@@ -1,6 +1,6 @@
 """The emulator's Topology Manager, CPU manager and memory manager: those of ``numaplace.core.managers``.
 
-A container that requests CPUs or memory belongs to a Guaranteed pod.
+If any container of a pod requests CPUs or memory, the emulator treats the pod as Guaranteed.
 """
 
 from __future__ import annotations
@@ -44,12 +44,12 @@ class ResourceManagers:
 
     @property
     def allocatable_cpus(self) -> frozenset[int]:
-        """All CPUs but the reserved ones; none without the static policy."""
+        """All CPUs except the reserved ones. The set is empty without the static policy."""
         return self._cpu_policy.allocatable
 
     @property
     def allocatable_memory(self) -> tuple[MemoryBlock, ...]:
-        """One block per type and NUMA node; none without the Static policy."""
+        """One block for each memory type and NUMA node. There are no blocks without the Static policy."""
         return self._memory_policy.allocatable()
 
     def cpus(self, pod: PodUid, container: str) -> frozenset[int]:

@@ -3,7 +3,8 @@
 A plugin is identified by its resource and its socket path. While the plugin waits for the response to
 Register, the kubelet dials back and requests its options. The kubelet then keeps a ListAndWatch stream, and
 considers the plugin gone when the stream ends. Several plugins of one resource may be connected at once, as
-during an upgrade. All of them publish devices, the last message counts, and the newest plugin gets the calls.
+during an upgrade. All of them publish devices, and each device list replaces the previous one. The kubelet
+sends its calls to the newest plugin.
 
 Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager``: ``plugin/v1beta1/{server,handler,client}.go``,
 ``PluginConnected``, ``PluginDisconnected``, ``CleanupPluginDirectory``, ``endpoint.go``. That kubelet *falls
@@ -102,9 +103,9 @@ class PluginServer(RegistrationServicer):
     async def Register(  # noqa: N802
         self, request: pb.RegisterRequest, context: aio.ServicerContext[Any, Any]
     ) -> pb.Empty:
-        """Validate the request, dial back, and read the plugin's options.
+        """Validate the request, connect to the plugin's socket, and read the plugin's options.
 
-        Any problem gives status UNKNOWN.
+        If any of these steps fails, the call ends with the gRPC status UNKNOWN.
         """
         problem = await self._register(request)
         self.registrations.append(
@@ -212,7 +213,8 @@ class PluginServer(RegistrationServicer):
                 await self._disconnect_current(ended=client)
             self._changes.notify()
             if not client.stopped:
-                # The client may still be the endpoint. Its next call then dials the same path again.
+                # The kubelet may still use this client for the resource, so keep its channel open. The next
+                # call then dials the same path again.
                 await asyncio.Event().wait()
         finally:
             await client.channel.close()

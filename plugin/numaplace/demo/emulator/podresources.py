@@ -20,7 +20,7 @@ _Context = aio.ServicerContext[Any, Any]
 
 
 class PodResourcesService(PodResourcesListerServicer):
-    """List, Get and GetAllocatableResources of podresources/v1; ``calls`` counts them."""
+    """Serves List, Get and GetAllocatableResources of podresources/v1. ``calls`` counts the calls."""
 
     def __init__(self, node: Node, *, faults: Callable[[], Faults], calls: Counter[KubeletMethod]) -> None:
         self._node = node

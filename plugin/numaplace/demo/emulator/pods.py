@@ -23,7 +23,7 @@ _Context = aio.ServicerContext[Any, Any]
 
 
 class PodsService(PodsServicer):
-    """ListPods of v1alpha1; ``calls`` counts them."""
+    """Serves ListPods of v1alpha1. ``calls`` counts the calls."""
 
     def __init__(self, node: Node, *, faults: Callable[[], Faults], calls: Counter[KubeletMethod]) -> None:
         self._node = node

@@ -25,8 +25,9 @@ class EmulatedNode:
     ``memory_bytes`` includes the hugepages, as a NUMA node's ``MemTotal`` does.
 
     ``static_cpus`` and ``static_memory`` stand for the kubelet's CPU manager policy ``static`` and memory
-    manager policy ``Static``; without them the API shows no CPUs and no memory. With a ``topology_policy``
-    the Topology Manager decides on affinities; without, the caller of ``admit`` does.
+    manager policy ``Static``. Without them, PodResources shows no CPUs and no memory. If there is a
+    ``topology_policy``, the Topology Manager decides each container's NUMA affinity. Otherwise the caller of
+    ``KubeletEmulator.admit`` may pass the affinity.
     """
 
     topology: NumaTopology
@@ -44,7 +45,7 @@ class EmulatedNode:
 class ContainerSpec:
     """One container. ``cpus`` are exclusive CPUs.
 
-    ``restart_policy`` "Always" makes a sidecar of an init container.
+    An init container with the ``restart_policy`` "Always" is a sidecar.
     """
 
     name: str
@@ -59,7 +60,7 @@ class ContainerSpec:
 class PodSpec:
     """One pod. Init containers, sidecars among them, are admitted before the containers.
 
-    ``uid`` is that of the pod at an API server. Without it, the emulator generates one.
+    ``uid`` is the pod's UID at an API server, if there is one. If it is empty, the emulator generates a UID.
     """
 
     namespace: str
@@ -92,15 +93,18 @@ class RateLimit:
 
 
 KUBELET_RATE_LIMIT = RateLimit(per_second=100, burst=10)
-"""The limit of every released kubelet. Off by default in the emulator, so that runs can be repeated."""
+"""The rate limit of every released kubelet.
+
+The emulator has no rate limit by default, so that runs can be repeated.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Faults:
     """How the PodResources and Pods APIs misbehave.
 
-    By method, ``errors`` has the name of a gRPC status code to fail with, and ``delays_seconds`` the delay
-    before the response.
+    Both mappings have the name of a method as their key. ``errors`` has the name of the gRPC status code with
+    which the method fails, and ``delays_seconds`` has the delay before its response.
     """
 
     errors: Mapping[KubeletMethod, str] = field(default_factory=dict)
@@ -112,7 +116,8 @@ class Faults:
 class Limits:
     """How long the emulator waits for a plugin's socket at Register, and for the response to a call.
 
-    The kubelet also dials for 10 s. It waits for responses without a limit, which a test must not do.
+    A real kubelet also waits 10 s for the socket. It waits for responses without a limit, but the emulator
+    has one, so that a test cannot hang.
     """
 
     dial_seconds: float = 10.0
@@ -153,9 +158,9 @@ class Call:
 class AdmissionResult:
     """The outcome of one pod's admission. ``uid`` is the pod's.
 
-    ``containers`` holds the sorted device ids by container and resource, ``edits`` the Allocate responses.
-    Init containers are included. ``reason`` and ``message`` are empty if the pod was admitted; a rejected
-    pod shows what its containers had received by then.
+    ``containers`` holds the sorted device ids by container and resource. ``edits`` holds the Allocate
+    responses in the same way. Init containers are included. ``reason`` and ``message`` are empty if the pod
+    was admitted. For a rejected pod, the result shows what its containers had received before the rejection.
     """
 
     admitted: bool
@@ -171,7 +176,7 @@ class AdmissionResult:
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """A connected plugin. ``primary`` is the one that the kubelet calls for the resource."""
+    """A connected plugin. ``primary`` is true if the kubelet calls this plugin for the resource."""
 
     resource: ResourceName
     socket_path: str

@@ -19,7 +19,10 @@ class Changes:
     async def wait_for(
         self, condition: Callable[[], bool], *, timeout_seconds: float, describe: Callable[[], str]
     ) -> None:
-        """Return when the condition holds; ``TimeoutError`` with the description if it does not in time."""
+        """Return when the condition holds.
+
+        If it does not hold in time, raise a ``TimeoutError`` whose message has the result of ``describe``.
+        """
         try:
             async with asyncio.timeout(timeout_seconds):
                 while not condition():
