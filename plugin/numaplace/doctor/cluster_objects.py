@@ -14,8 +14,8 @@ credentials. It sends only names and requests. Each line has a keyword and a val
     unread validating
 
 A device plugin is *stranded* if it is redirected to register with numaplace, and no daemon relays it. The
-kubectl plugin itself finds these and their unused policies, because its ``cleanup`` has to repair them when
-no daemon is left. ``doctor.rollout`` describes further lines.
+kubectl plugin itself finds the stranded plugins and the unused redirection policies, because its command
+``cleanup`` has to repair them even when no daemon is left. ``doctor.rollout`` describes further lines.
 """
 
 from __future__ import annotations
@@ -29,11 +29,14 @@ from numaplace.util.errors import InputError
 
 
 class Listing(StrEnum):
-    """A list of objects that the plugin requests from the API server."""
+    """A list of objects that the kubectl plugin requests from the API server."""
 
     PODS = "pods"
     REDIRECTIONS = "configmaps"
-    """The chart's policies, and the DaemonSets. The plugin of 0.5.0 lists ConfigMaps instead."""
+    """The chart's policies that redirect device plugins, and the DaemonSets.
+
+    Version 0.5.0 of the kubectl plugin lists ConfigMaps instead.
+    """
     NODES = "nodes"
     WEBHOOKS = "webhooks"
     MUTATING_WEBHOOKS = "mutating-webhooks"
@@ -49,13 +52,19 @@ class Policies:
     bindings: tuple[str, ...]
 
     def has_bound(self, suffix: str) -> bool:
-        """Return whether a policy and a binding have this suffix. The chart puts the release before it."""
+        """Return whether the names of a policy and of a binding end with this suffix.
+
+        Only the suffix is compared, because the chart begins each name with that of the Helm release.
+        """
         return all(any(name.endswith(suffix) for name in names) for names in (self.names, self.bindings))
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterObjects:
-    """The kubectl plugin's view of the cluster. If its user named nodes, other nodes' faults are left out."""
+    """The kubectl plugin's view of the cluster.
+
+    If the user has named nodes on the command line, the faults of other nodes are left out.
+    """
 
     node: str
     """The node whose ``doctor`` gets these objects."""
@@ -76,7 +85,10 @@ class ClusterObjects:
     affinity_webhooks: tuple[str, ...]
     """The MutatingWebhookConfigurations that add the affinity, and have a ``caBundle``."""
     waits: tuple[str, ...]
-    """Some namespaces and pods with the label to wait for alignment, if there is no gate."""
+    """Some of the namespaces and pods that have the label to wait for alignment.
+
+    They are collected only if there is no binding gate.
+    """
     probe: str
     """The API server's response to a dry-run binding to ``node``."""
     rollouts: tuple[rollout.Rollout, ...]

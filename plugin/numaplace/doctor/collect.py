@@ -69,10 +69,12 @@ _T = TypeVar("_T")
 class ProbeOptions:
     """The inputs of ``collect``. ``sources`` has the device source of each configured resource.
 
-    ``kubelet_file`` and ``kubelet_directory`` are the kubelet's configuration file and drop-in directory, if
-    the user named them. ``clock`` is monotonic, in seconds. ``own_procfs`` is the procfs of this process's
-    PID namespace, which ``config.host.procfs`` need not be. ``open_inotify`` raises ``OSError`` when no
-    instance can be created.
+    - ``kubelet_file`` and ``kubelet_directory`` are the kubelet's configuration file and drop-in directory,
+      if the user named them.
+    - ``clock`` is monotonic, in seconds.
+    - ``own_procfs`` is the procfs of this process's PID namespace. ``config.host.procfs`` may belong to
+      another namespace.
+    - ``open_inotify`` raises ``OSError`` when no inotify instance can be created.
     """
 
     config: Config
@@ -149,8 +151,12 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
 async def _kubelet(options: ProbeOptions, env: Mapping[str, str]) -> tuple[KubeletFact, str]:
     """Return the kubelet's configuration, and where its file differs from configz.
 
-    The file is preferred to configz if the user named it, if it agrees with configz, or if it has changed or
-    is invalid, which matters at the kubelet's next start.
+    configz is the running kubelet's own report of its configuration. The file is used instead of configz in
+    these cases:
+
+    - The user has named the file, or configz is unavailable.
+    - The file agrees with configz.
+    - The file has changed since the kubelet started, or is invalid. Both matter at the kubelet's next start.
     """
     read = partial(
         probe_kubelet_config,
@@ -276,8 +282,8 @@ async def _pods_api(options: ProbeOptions) -> PodsApiFact | None:
 async def _calls(client: PodResources, socket: SocketFact, options: ProbeOptions) -> PodResourcesFact:
     """Call GetAllocatableResources, List and Get, once each.
 
-    The kubelet allows bursts of only 10 calls, shared by all clients of the node. The first call also
-    connects, so List comes second, to be timed alone.
+    The kubelet allows bursts of only 10 calls, shared by all clients of the node. The duration of the first
+    call includes the time to connect. So List is called second, and its duration is that of the call alone.
     """
     limit = options.timeout_seconds
     allocatable, capacity = await _timed(options.clock, client.allocatable(timeout_seconds=limit))

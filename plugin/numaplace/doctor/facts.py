@@ -44,7 +44,8 @@ class PathKind(StrEnum):
 class SocketFact:
     """A Unix socket. ``error`` is the system's message if connecting failed, and is otherwise empty.
 
-    ``process`` is the listener's name, empty when it is in another PID namespace or gone.
+    ``process`` is the name of the listening process. It is empty if that process is in another PID namespace,
+    or has exited.
     """
 
     path: Path
@@ -60,7 +61,11 @@ class SocketFact:
 
 @dataclass(frozen=True, slots=True)
 class DirectoryFact:
-    """A directory of sockets. ``writable`` and ``read_only`` (its mount) apply to this process."""
+    """A directory of sockets.
+
+    ``writable`` says whether this process may write to the directory. ``read_only`` says whether this process
+    sees it on a read-only mount.
+    """
 
     path: Path
     kind: PathKind = PathKind.MISSING
@@ -75,7 +80,10 @@ class DirectoryFact:
 
 @dataclass(frozen=True, slots=True)
 class CallFact:
-    """One call: ``OK`` or the code of its ``PeerError``, the seconds that it took, and the error's text."""
+    """The result of one gRPC call, which took ``seconds``.
+
+    ``code`` is ``OK``, or the code of the call's ``PeerError``. ``text`` is the message of that error.
+    """
 
     code: str
     seconds: float
@@ -125,9 +133,11 @@ class ScanFact:
 
 @dataclass(frozen=True, slots=True)
 class DaemonFact:
-    """The daemon's responses. ``status`` and ``text`` are from ``/readyz``, or 0 and the connection error.
+    """The responses of the daemon's HTTP endpoints.
 
-    The other endpoints are ``None`` if they are unavailable.
+    ``status`` and ``text`` are the response of ``/readyz``. If the connection failed, ``status`` is 0 and
+    ``text`` is the error. ``samples`` are from ``/metrics``. Each remaining field holds the response of one
+    JSON endpoint, or ``None`` if that endpoint is unavailable.
     """
 
     url: str
@@ -159,8 +169,9 @@ class LimitsFact:
 class PositionsFact:
     """Where the kubelet's allocatable devices are on the PCI bus, and what is unknown about GPUs and NICs.
 
-    ``flat_bus`` is true if a hypervisor hides the PCI tree. ``without_numa_node`` has, for each resource that
-    lacks NUMA nodes, the value of ``numaFrom`` that would find them; it is empty if none would.
+    ``flat_bus`` is true if a hypervisor hides the PCI tree. ``without_numa_node`` has an entry for each
+    resource that lacks NUMA nodes. The entry is the value of the setting ``numaFrom`` that would find them,
+    or an empty string if no value would.
     """
 
     flat_bus: bool = False
@@ -172,10 +183,12 @@ class PositionsFact:
 class Facts:
     """All facts about a node.
 
-    ``daemon`` is ``None`` if ``http.address`` is off, and ``pods_api`` if no socket is configured for it.
-    ``kubelet_program`` is the version of the kubelet's program, or empty if its process is not visible.
-    ``cpu_topology`` is ``None`` if a kubelet would find no CPUs. ``memory`` has bytes by NUMA node.
-    ``numa_shown`` is true if sysfs shows NUMA nodes.
+    - ``daemon`` is ``None`` if ``http.address`` is off.
+    - ``pods_api`` is ``None`` if no socket is configured for the Pods API.
+    - ``kubelet_program`` is the version of the kubelet's program, or empty if its process is not visible.
+    - ``cpu_topology`` is ``None`` if a kubelet would find no CPUs.
+    - ``memory`` has the bytes of memory and hugepages by NUMA node.
+    - ``numa_shown`` is true if sysfs shows NUMA nodes.
 
     ``directory`` is the kubelet's device-plugin directory. ``registry`` is the directory of its plugin
     watcher, where some plugins have their sockets instead. ``nri_socket`` is only the file type of the
@@ -197,7 +210,7 @@ class Facts:
     """The plugins to which a daemon was attached, and whose resources it has not handed back to them."""
     further_streams: tuple[AttachRecord, ...] = ()
     cluster_objects: ClusterObjects | None = None
-    """Known only if ``kubectl numaplace`` runs the command."""
+    """The cluster's objects. They are known only if ``kubectl numaplace`` runs the command."""
     state_files: StateFiles | None = None
     pods_api: PodsApiFact | None = None
     cpu_topology: CpuTopology | None = None
@@ -211,7 +224,7 @@ class Facts:
     limits: LimitsFact = field(default_factory=LimitsFact)
     nri_socket: PathKind = PathKind.MISSING
     machine: Machine | None = None
-    """The CPUs and memory that pods can use; read only with ``nri.mode``."""
+    """The CPUs and memory that pods can use. They are not read if ``nri.mode`` is off."""
     positions: PositionsFact = field(default_factory=PositionsFact)
     topology_file_problems: tuple[str, ...] = ()
     device_info_error: str = ""

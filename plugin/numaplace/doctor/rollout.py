@@ -1,4 +1,4 @@
-"""Whether a node has room for a second daemon pod, for ``doctor`` and ``assess``.
+"""Computes whether a node has room for a second daemon pod. ``doctor`` and ``assess`` use it.
 
 A rollout with ``maxSurge`` starts the new daemon beside the old one. If the new pod's requests do not fit,
 the scheduler evicts another pod for it. A daemon may not read DaemonSets, so the kubectl plugin lists the
@@ -32,7 +32,7 @@ _INIT_KINDS = {"init": ContainerKind.INIT, "sidecar": ContainerKind.SIDECAR}
 
 @dataclass(frozen=True, slots=True)
 class DaemonPod:
-    """``release`` is empty if the pod is not from the chart. CPU is in millicores."""
+    """A pod of the daemon. ``release`` is its Helm release, or empty. CPU requests are in millicores."""
 
     node: str
     namespace: str
@@ -51,8 +51,8 @@ class Rollout:
     """The replacement of one node's daemon.
 
     ``free`` is the amount of each resource that no pod requests while one daemon runs, or ``None`` if it is
-    unknown. ``surges`` is also true for an unknown strategy, because a surge is the chart's default with a
-    goal.
+    unknown. ``surges`` says whether the new pod starts before the old one is deleted. It is also true if the
+    update strategy is unknown, because the chart surges by default when its value ``goal`` is set.
     """
 
     daemon: DaemonPod
@@ -76,8 +76,8 @@ class Rollout:
 def parse_rollouts(lines: Iterable[str], *, source: str) -> tuple[Rollout, ...]:
     """Return a rollout for each node and DaemonSet; ``InputError`` for a malformed line.
 
-    Other keywords are ignored. Only sums are kept, because the command runs in a daemon's container, and
-    counts towards its memory limit.
+    Lines with other keywords are ignored. Only the sums of the pods' requests are kept, because this code
+    runs in a daemon's container, and counts towards that container's memory limit.
     """
     allocatable: dict[str, Amounts] = {}
     requested: dict[str, Counter[ResourceName]] = defaultdict(Counter)

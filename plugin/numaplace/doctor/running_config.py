@@ -18,7 +18,10 @@ CONFIGZ_SECONDS = 10.0
 
 
 async def read_configz(config: Config, env: Mapping[str, str]) -> KubeletFact:
-    """Return the kubelet's configz, or the problem with reading it; neither if the API server is not used."""
+    """Return the kubelet's configuration from configz, or the problem that prevented reading it.
+
+    If the API server is not used, the result has neither a configuration nor a problem.
+    """
     name = env.get(NODE_NAME_ENV)
     if not name or config.cluster.enabled is ClusterMode.OFF:
         return KubeletFact()

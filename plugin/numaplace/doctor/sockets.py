@@ -1,8 +1,8 @@
 """Examines sockets and their directories without sending anything to the listeners.
 
-A second ListAndWatch takes the health events away from some vendors' plugins, and a Register changes the
-kubelet's state. So doctor only connects to a socket and closes it again. That shows whether there is a
-listener, and ``SO_PEERCRED`` names the process that called ``listen``.
+Some vendors' plugins stop sending health events to the kubelet if a second client calls ListAndWatch. A call
+of Register would change the kubelet's state. So doctor only connects to a socket and closes it again. That
+shows whether there is a listener, and ``SO_PEERCRED`` names the process that called ``listen``.
 """
 
 from __future__ import annotations

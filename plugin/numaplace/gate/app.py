@@ -36,10 +36,16 @@ from numaplace.util.supervise import end_tasks, supervise
 T = TypeVar("T")
 
 _DENIAL_REASONS = (Verdict.REJECT, Verdict.SPLIT, Verdict.UNAVAILABLE, Verdict.BUSY)
-"""Bindings are never denied as ``busy``. Its metric series stays at 0, so that existing queries work."""
+"""The label values of the metric of denials.
+
+No binding is ever denied as ``busy``. That series is kept at 0, so that existing queries still work.
+"""
 
 _WATCH_TIMES = WatchTimes(longest_pause=5.0, not_permitted_pause=10.0, rests=False)
-"""The pauses are shorter than a daemon's: there are few replicas, and each binding needs these watches."""
+"""The pauses before a failed watch is retried.
+
+They are shorter than a daemon's, because the gate has few replicas, and each binding needs these watches.
+"""
 
 
 @dataclass(frozen=True, slots=True)

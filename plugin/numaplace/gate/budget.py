@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 
 class Budget:
-    """A total amount that all namespaces share, with a lower limit for each namespace."""
+    """A total amount that all namespaces share. A single namespace may take only a part of it."""
 
     def __init__(self, most: int, *, most_of_namespace: int) -> None:
         self._most, self._most_of_namespace = most, most_of_namespace

@@ -64,7 +64,10 @@ def _anonymous_file() -> BinaryIO:
 
 
 def self_signed(host: str, now: datetime, *, expires: datetime | None = None) -> KeyPair:
-    """Return a certificate that is its own trust anchor, so no key exists that could sign another one."""
+    """Return a new self-signed certificate.
+
+    It is its own trust anchor and is no CA, so no key exists that could sign another trusted certificate.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"numaplace-gate-{secrets.token_hex(4)}")])
     certificate = (
@@ -96,7 +99,10 @@ class DirectoryCertificate:
 
 
 class SecretCertificate:
-    """Maintains the Secret and the ``caBundle``. Replicas race safely: each write has a precondition."""
+    """Maintains the certificate in the Secret, and the ``caBundle`` of the webhook configurations.
+
+    Several replicas can do so at once, because each write has a ``resourceVersion`` as its precondition.
+    """
 
     def __init__(
         self,
@@ -118,8 +124,12 @@ class SecretCertificate:
         self.current: KeyPair | None = None
 
     async def refresh(self) -> None:
-        """Raise ``PeerError`` (409 if another replica was faster) or ``ValueError``."""
-        # Bindings come first, so that they do not depend on the permission for the mutating configuration.
+        """Renew the certificate if necessary, and publish its bundle in the webhook configurations.
+
+        Raises ``ValueError`` or ``PeerError``. The latter has the code 409 if another replica wrote first.
+        """
+        # The validating configuration comes first, so that the review of bindings works even without the
+        # permission for the mutating configuration.
         configuration, pair, bundle = await self._read(self._validating)
         # API servers learn of a new bundle a moment later, so serve the previous certificate until the next
         # refresh.
@@ -132,8 +142,8 @@ class SecretCertificate:
 
     async def _read(self, path: str) -> tuple[dict[str, Any], KeyPair, bytes]:
         """Return a webhook configuration, and the Secret's key pair and bundle."""
-        # Read the configuration before the Secret. Its resourceVersion then keeps an older bundle from
-        # replacing a newer one.
+        # Read the configuration before the Secret. If another replica publishes a newer bundle afterwards,
+        # the configuration's resourceVersion changes, and a write of the older bundle fails.
         configuration = await self._get(path)
         return configuration, *await self._renewed(await self._get(self._secret))
 
@@ -146,9 +156,10 @@ class SecretCertificate:
     async def _renewed(self, secret: dict[str, Any]) -> tuple[KeyPair, bytes]:
         """Return the Secret's key pair and bundle, after replacing them if necessary.
 
-        A certificate that is not valid yet means that its issuer's clock was ahead, or that this replica's is
-        behind. The replacement keeps its expiry, and so is valid by both clocks. Otherwise a replica that is
-        a year ahead would find it expired, and the two would replace each other's certificates for ever.
+        If the Secret's certificate is not valid yet, then the clock of the replica that issued it was ahead,
+        or this replica's clock is behind. The new certificate expires no earlier than that one, so it is
+        valid by both clocks. Otherwise a replica whose clock is a year ahead would find it expired, and the
+        two replicas would replace each other's certificates for ever.
         """
         data = {name: base64.b64decode(text) for name, text in (secret.get("data") or {}).items()}
         now, previous = self._now(), b""

@@ -30,20 +30,37 @@ CHECK_SECONDS = 1.0
 PROBES_AT_ONCE = 4
 REFRESH_SECONDS = 300.0
 MAX_CONNECTIONS = 320
-"""One for each review in flight, so that no announcement waits for another pod's turn."""
+"""The most connections to daemons.
+
+Each review in flight can have its own, so that no announcement waits for another pod's turn.
+"""
 
 RESPONSE_SECONDS, RESPONSE_SHARE = 0.3, 1 / 8
-"""The time that is kept for the delays that a daemon cannot see: before it accepts the connection, and after
-it responds. The larger of the two applies, so a longer webhook timeout also tolerates a slower network."""
+"""The part of a request's time that is reserved for delays that the daemon cannot measure.
+
+These delays occur before the daemon accepts the connection, and after it responds. The reserve is
+``RESPONSE_SECONDS`` or the share ``RESPONSE_SHARE`` of the time, whichever is larger. So a longer webhook
+timeout also tolerates a slower network.
+"""
 
 RETRY_PAUSES_SECONDS = (0.0, 0.05)
-"""The pauses before retrying a closed connection. A killed daemon refuses the first or second retry."""
+"""The pauses before the retries of a request whose connection was closed.
+
+If the daemon was killed, the first or second retry is refused, which shows that it does not run.
+"""
 
 RESTART_SECONDS = 120.0
-"""A daemon that is down for longer is not restarting, and the scheduler knows that its devices are gone."""
+"""How long a daemon that is down counts as restarting.
+
+After this time, the scheduler knows that the daemon's devices are gone.
+"""
 
 AWAY, SILENT, CLOSED = "AWAY", "SILENT", "CLOSED"
-"""Values of ``PeerError.code``: the daemon is not running, timed out, or closed the connection."""
+"""Values of ``PeerError.code``.
+
+``AWAY`` means that the daemon is not running, ``SILENT`` that the request timed out, and ``CLOSED`` that the
+daemon closed the connection.
+"""
 
 _EMPTY_POD = (
     b'{"metadata":{"name":"probe","namespace":"default","uid":"probe"},'
@@ -68,10 +85,10 @@ class _Spec(msgspec.Struct, rename="camel"):
 
 @dataclass(slots=True)
 class Daemon:
-    """One node's daemon, across restarts. ``urls`` has its pods by UID, the newest last.
+    """One node's daemon, across restarts. ``urls`` has the URLs of its pods by UID, the newest last.
 
-    ``frozen`` says that a check has timed out. A late response to a turn is not enough, because the node may
-    just be under load.
+    ``frozen`` is set when a check times out. A request for a turn that times out does not set it, because the
+    node may just be under load.
     """
 
     node: str
@@ -222,7 +239,10 @@ class Daemons:
         return found
 
     async def probe(self, pods_wait: Callable[[], bool]) -> None:
-        """Learn each daemon's resources before it restarts, and notice when a failing daemon is back.
+        """Probe the daemons periodically, until cancelled.
+
+        The probes learn each daemon's resources, which the gate must already know when that daemon restarts.
+        They also notice when a failing daemon works again.
 
         Each probe also tells the daemon whether pods in the cluster wait for alignment (``pods_wait``), so
         that ``numaplace assess`` can learn that from any node.

@@ -44,10 +44,16 @@ The limit for one namespace is high enough to fill a node at once.
 
 LARGE_POD_BYTES = 16 * 1024
 MAX_LARGE_BYTES, MAX_LARGE_BYTES_OF_NAMESPACE = 16 << 20, 8 << 20
-"""The most bytes of large pods in requests to daemons. The number of connections bounds the other pods."""
+"""The most bytes of large pods in the requests to daemons that are in flight.
+
+Smaller pods need no such limit, because the number of connections is limited.
+"""
 
 PROBE_POD = "numaplace-gate-probe"
-"""A dry-run binding of this name is denied with the gate's state. ``kubectl numaplace doctor`` sends it."""
+"""The pod name that ``kubectl numaplace doctor`` uses in a dry-run binding.
+
+The gate denies that binding, and reports its own state in the message of the denial.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,10 +178,11 @@ class Decider:
     async def _find(self, binding: Binding) -> tuple[PendingPod | None, bool]:
         """Return the pod, and whether it is current enough for a denial."""
         copy = self._unbound.pop_copy(binding.uid)
-        # A pod is also read if its copy cannot be bound: scheduling gates may have been removed since.
+        # The pod is also read from the API server if the watch's copy cannot be bound, because its scheduling
+        # gates may have been removed since the copy was made.
         if copy is not None and (pod := pending_pod(copy.text, binding)):
-            # A pod that may wait for alignment needs a current copy: since then, it may have preempted others
-            # or lost its label.
+            # A pod that may wait for alignment needs a current copy. Since an older copy was made, the pod
+            # may have preempted others, or lost the label that makes it wait.
             is_new = copy.is_new()
             if is_new or not self._waiting.of(pod, binding.namespace).holds:
                 return pod, is_new
@@ -195,7 +202,8 @@ class Decider:
         if daemon.frozen:
             # Fail at once until a probe succeeds. Otherwise each binding would wait for the frozen daemon.
             raise PeerError(f"the daemon does not respond: {daemon.failure}")
-        # A pod that cannot wait is still announced, so that the daemon withholds no topology from it.
+        # If too many bindings wait for a turn already, this one must not wait. Its pod is still announced, so
+        # that the daemon withholds no topology from it.
         wait_seconds = MAX_WAIT_SECONDS if may_wait else NO_WAIT_SECONDS
         request = TurnRequest(
             msgspec.Raw(pod.for_daemon), wait_seconds=wait_seconds, alignment_wait=wait.request
@@ -210,8 +218,8 @@ class Decider:
                     Verdict.UNAVAILABLE, cause=f"the daemon that serves {needed} is restarting"
                 )
             if wait.holds and (is_restarting or error.code == SILENT):
-                # An hour's wait for alignment has hundreds of reviews. A single one without a verdict must
-                # not end the wait.
+                # A pod that waits for an hour is reviewed hundreds of times. If the daemon gives no verdict
+                # in one of these reviews, the pod must keep waiting.
                 return TurnResponse(
                     Verdict.UNAVAILABLE, cause="its daemon has not said whether it aligns the pod"
                 )
@@ -226,7 +234,8 @@ class Decider:
 
     def _deny(self, binding: Binding, pod: PendingPod, response: TurnResponse) -> str:
         history = self._denials.record(pod)
-        # With the remedies, this fits the 1,024 bytes of the scheduler's Event.
+        # The cause is shortened so that the message, with its remedies, fits the 1,024 bytes of the
+        # scheduler's Event.
         cause = cut(response.cause, 600)
         self._metrics.denials.at(response.verdict).inc()
         self._log.info(
@@ -242,7 +251,8 @@ class Decider:
         """Start to look for another node, if nomination is on. Return the denial."""
         if self._nominator is None:
             return message
-        # The scheduler does not update the status for a message that is already there.
+        # A random token makes each message new, because the scheduler does not update the pod's status if it
+        # has the same message already. The nominator waits for that update.
         token = f"(denial {secrets.token_hex(4)})"
         self._nominator.start(binding, pod, history=history, token=token)
         return f"{message} {token}"

@@ -14,7 +14,10 @@ LIMIT_SECONDS = 300.0
 """This long after a pod's first denial, its binding is allowed and the kubelet decides."""
 
 MAX_PODS = 10_000
-"""The most pods to track. Further pods are not denied, because forgetting one would restart its limit."""
+"""The most pods to track.
+
+Further pods are not denied. Forgetting a tracked pod to make room would restart its ``LIMIT_SECONDS``.
+"""
 
 FORGET_SECONDS = 600.0
 """A pod is forgotten this long after its last denial. The scheduler retries within five minutes."""
@@ -40,7 +43,8 @@ class Denials:
         self._pods: dict[str, History] = {}
 
     def may_deny(self, pod: PendingPod, verdict: str) -> bool:
-        # A pod that waits for a daemon is meant to return to the node, so a reservation is no obstacle.
+        # A pod that holds a reservation (``PendingPod.holds_reservation``) is normally not denied. It may be
+        # denied while the daemon is unavailable, because it is then meant to return to the same node.
         denying = verdict == Verdict.UNAVAILABLE or (verdict == Verdict.REJECT and not pod.holds_reservation)
         if not denying or pod.scheduler not in self._schedulers:
             return False
@@ -53,8 +57,8 @@ class Denials:
     def outlook(self, pod: PendingPod, history: History) -> str:
         """Return the part of a denial that tells the pod's owner the deadline and a remedy.
 
-        It repeats the deadline of an earlier denial, even of another replica, because each new message causes
-        another Event.
+        If the pod's status has a deadline from an earlier denial, that deadline is repeated, even if another
+        replica wrote it. Each different message would cause another Event.
         """
         left = timedelta(seconds=history.first_at + LIMIT_SECONDS - self._clock())
         earlier = _DEADLINE.search(pod.scheduling_message)
@@ -65,7 +69,10 @@ class Denials:
         )
 
     def forget(self, pod: PendingPod) -> None:
-        """Restart the pod's time limit, because a node would admit it, and it only waits for alignment."""
+        """Restart the pod's ``LIMIT_SECONDS``.
+
+        Call this when a node would admit the pod, and the pod only waits for alignment.
+        """
         self._pods.pop(pod.uid, None)
 
     def record(self, pod: PendingPod) -> History:

@@ -1,11 +1,12 @@
 """Adds the marker and the node affinity to new pods, where the API server has no MutatingAdmissionPolicy.
 
-A patch depends only on the pod and the request's path. A review lacks the namespace's labels, so the chart's
-``gate-mutating-webhook.yaml`` has a webhook for each choice that a namespace can make, with its own path.
-For example, ``/affinity/pack/avoid`` is for the goal ``pack``, in a namespace with the choice ``avoid``.
+A patch depends only on the pod and the request's path. An AdmissionReview does not contain the labels of the
+pod's namespace. So the chart's ``gate-mutating-webhook.yaml`` has one webhook for each kind of affinity that
+a namespace can choose by label, and each webhook has its own path. For example, ``/affinity/pack/avoid`` is
+for the chart's goal ``pack``, in a namespace with the ``Choice`` ``avoid``.
 
-``failurePolicy: Ignore`` does not cover a patch that cannot be applied: that fails the pod's creation. So a
-patch creates each missing parent, and removes only entries that the review shows.
+If the API server cannot apply a patch, the pod's creation fails, even with ``failurePolicy: Ignore``. So a
+patch creates each missing parent object, and removes only entries that the review shows.
 
 The *marker* is the resource ``numaplace.io/numa``, by which numaplace steers a container.
 """
@@ -31,11 +32,17 @@ Mutation = Callable[[NewPod], Iterator[Operation]]
 _TERMS = ("spec", "affinity", "nodeAffinity", PREFERRED)
 _LABEL = ("metadata", "labels", ADDED_LABEL)
 _MAX_SEARCHED_TERMS = 100
-"""Limits the search for our own terms. We add fewer than 20, but a pod in a review can have 100,000."""
+"""How many of a pod's affinity terms are searched for those that the gate has added.
+
+The gate adds fewer than 20, but a pod in a review can have 100,000.
+"""
 
 
 def mutations(ignored: tuple[str, ...]) -> dict[str, Mutation]:
-    """Return the mutations by URL path. ``ignored`` are the prefixes of resources that are no devices."""
+    """Return the mutations by URL path.
+
+    ``ignored`` are the name prefixes of the extended resources that are not devices.
+    """
     found: dict[str, Mutation] = {"/marker": partial(_marker, ignored=ignored)}
     for goal in ("pack", "spread"):
         for choice in (None, *Choice):
@@ -46,7 +53,11 @@ def mutations(ignored: tuple[str, ...]) -> dict[str, Mutation]:
 
 
 def _marker(pod: NewPod, *, ignored: tuple[str, ...]) -> Iterator[Operation]:
-    """Add the limit, which the API server copies to the requests. Match conditions have chosen the pod."""
+    """Add a limit of one marker to each container that needs it.
+
+    The API server copies the limit to the requests. The webhook's match conditions have already selected the
+    pod.
+    """
     model = pod.model
     for key, containers in (("containers", model.containers), ("initContainers", model.init_containers)):
         for number, container in enumerate(containers):

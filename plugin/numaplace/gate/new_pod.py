@@ -20,7 +20,10 @@ from numaplace.gate.review import Uid
 
 
 class _Record(msgspec.Struct, rename="camel", frozen=True, gc=False):
-    """The base of the decoded objects. As a field's type, it decodes only whether the object is present."""
+    """The base class of the decoded objects.
+
+    A field whose type is this class itself records only whether the object is present.
+    """
 
 
 class _Owner(_Record, frozen=True):
@@ -106,7 +109,9 @@ class _Review(_Record, frozen=True):
 class NewPod:
     """A pod that is being created.
 
-    In ``metadata`` and ``spec``, an absent object is ``None`` if a patch may have to create it.
+    ``metadata`` and ``spec`` have the keys that the mutations read. The labels, the affinity and the node
+    affinity are ``None`` if they are absent, because a patch must then create them. ``model`` has the pod's
+    containers and requests.
     """
 
     review_uid: str

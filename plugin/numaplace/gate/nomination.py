@@ -25,7 +25,7 @@ MAX_NODES = 8
 """The most nodes that are checked for one denial. The next denial draws another random sample."""
 
 PASSED_OVER_SECONDS = 120.0
-"""A node that the scheduler did not take is not nominated again for this long."""
+"""If the scheduler did not use a node that was nominated for a pod, the node is skipped for this long."""
 
 STATUS_PAUSES_SECONDS = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 
@@ -53,10 +53,12 @@ class Nominator:
     def start(self, binding: Binding, pod: PendingPod, *, history: History, token: str) -> None:
         """Nominate a node once the pod's status shows the denial with ``token``.
 
-        The denial of a forged review never reaches the status, so it nominates nothing.
+        Any client can send a forged review. But the denial of such a review never reaches the pod's status,
+        so no node is nominated for it.
         """
         history.nominated.pop(binding.node, None)
-        # The scheduler never clears the nomination of a pod that cannot preempt, and autoscalers trust it.
+        # A pod that cannot preempt gets no nomination. The scheduler would never clear it, and autoscalers
+        # would trust it.
         if pod.never_preempts or len(self._tasks) >= MAX_AT_ONCE:
             self._metrics.nominations.at(NominationResult.SKIPPED).inc()
             return
@@ -96,7 +98,11 @@ class Nominator:
         return NominationResult.NOMINATED
 
     async def _denied_pod(self, binding: Binding, token: str) -> PendingPod | None:
-        """Wait for the scheduler to record the denial: that update clears an earlier nomination."""
+        """Return the pod once the scheduler has written the denial with ``token`` to its status.
+
+        That update clears any nomination, so the gate must nominate after it. Return ``None`` if the pod is
+        no longer pending, or if the denial does not appear in time.
+        """
         for pause in STATUS_PAUSES_SECONDS:
             await asyncio.sleep(pause)
             pod = await read_pod(self._client, binding)

@@ -1,6 +1,7 @@
 """The fields of a pod that the gate decides on, and those that it sends to a daemon.
 
-A tenant chooses a pod's size. So only the keys in use are decoded, and the rest of the JSON is not kept.
+Tenants can make their pods very large. So only the keys in use are decoded, and the rest of the JSON is not
+kept.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ _ABSENT = msgspec.Raw()
 
 
 class _Record(msgspec.Struct, rename="camel", omit_defaults=True):
-    """The base of the decoded objects. As a field's type, it decodes only whether the object is present."""
+    """The base class of the decoded objects.
+
+    A field whose type is this class itself records only whether the object is present.
+    """
 
 
 _COSCHEDULING_LABELS = ("scheduling.x-k8s.io/pod-group", "pod-group.scheduling.sigs.k8s.io/name")
@@ -135,7 +139,10 @@ async def read_pod(client: ApiClient, binding: Binding) -> PendingPod | None:
 
 
 def pending_pod(text: bytes | bytearray, binding: Binding) -> PendingPod | None:
-    """Return the pod, or ``None`` if it is not the binding's, is deleted or bound, or has scheduling gates.
+    """Return the pod if the API server would bind it, and otherwise ``None``.
+
+    The result is ``None`` if the pod is not the one that the binding names, is being deleted, is already
+    bound, or has scheduling gates.
 
     Raises ``PeerError`` for malformed JSON, and for a spec beyond the limits of a daemon.
     """
@@ -182,16 +189,25 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
 
 
 def _holds_reservation(pod: _Pod, scheduling_message: str) -> bool:
-    """Return whether a denial would free room made for the pod, split its group, or tie it to the node."""
+    """Return whether a denial of the binding would do more harm than a rejection by the kubelet.
+
+    That is so in three cases. The pod has preempted others, and a denial would give up the room that was made
+    for it. Or the pod belongs to a group, which a denial would split. Or the pod has claims of its own, which
+    would tie it to the node after a denial.
+    """
     spec, status, labels = pod.spec, pod.status, entries_of(pod.metadata.labels)
-    # The scheduler also nominates a pod while it binds its volumes. A preemptor was unschedulable before.
+    # A nominated node usually means that the pod has preempted others. But the scheduler also nominates a
+    # node while it binds a pod's volumes. The two differ in the scheduling message: a pod that has preempted
+    # others was unschedulable before, so it has such a message.
     binds_volumes = not scheduling_message and any(one.persistent_volume_claim for one in spec.volumes)
     preempted = status.nominated_node_name and not binds_volumes and DENIAL_PREFIX not in scheduling_message
-    # Other schedulers' pods are denied only if the administrator opted in, which includes their groups.
+    # Only the groups of the default scheduler count. The pods of another scheduler are denied only if the
+    # administrator has opted in, and that choice also covers their groups.
     grouped = spec.scheduler_name == DEFAULT_SCHEDULER and (
         spec.scheduling_group or spec.workload_ref or any(map(labels.get, _COSCHEDULING_LABELS))
     )
-    # These claims are deleted with the pod, so a rejected pod's replacement can go to another node. A
-    # PersistentVolumeClaim would tie the replacement to the node too, so it does not count.
+    # Resource claims and ephemeral volumes are deleted with the pod. So if the kubelet rejects the pod, its
+    # replacement can go to another node. A PersistentVolumeClaim would tie the replacement to the node too,
+    # so it does not count.
     claims = spec.resource_claims or status.extended_resource_claim_status
     return bool(preempted or grouped or claims or any(one.ephemeral for one in spec.volumes))

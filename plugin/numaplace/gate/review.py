@@ -1,4 +1,7 @@
-"""AdmissionReview requests for bindings, and all responses. Any client may have written a request."""
+"""Decodes the AdmissionReview requests for bindings, and encodes the responses of all the gate's webhooks.
+
+A request is not trusted, because any client may have written it.
+"""
 
 from __future__ import annotations
 

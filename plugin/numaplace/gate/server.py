@@ -1,6 +1,7 @@
-"""The gate's two HTTP servers: the webhooks over TLS, and metrics and health.
+"""The gate's two HTTP servers. One serves the webhooks over TLS, and the other metrics and health.
 
-A pod's *turn* lasts from the daemon's response to the binding gate until the pod's admission.
+Before the gate allows a binding, it requests a *turn* from the node's daemon, which then prepares the node
+for that pod's admission (``gate.decide``).
 """
 
 from __future__ import annotations
@@ -37,15 +38,15 @@ TAKEN_AT_ONCE = 16
 GRACE_SECONDS = 2.0
 """A connection must be idle for this long before it is closed to make room for another.
 
-In a burst, the API server opens more connections than are served at a time, and can be a second late with a
-request. A review fails open if its connection is closed.
+In a burst, the API server opens more connections than are served at a time, and may send a request a second
+after it has connected. If the connection is closed meanwhile, the binding is allowed without a review.
 """
 
 HANDSHAKE_SECONDS = 10.0
 """The API server's own limit for a TLS handshake.
 
-It completes a handshake even after the review that caused it has ended, and uses the connection for a later
-review.
+The API server completes a handshake even after the review that caused it has ended, and uses the connection
+for a later review.
 """
 
 READ_SECONDS = 3.0
@@ -53,15 +54,16 @@ MARGIN_SECONDS = 0.4
 """The gate responds this long before the API server would give up."""
 
 MAX_SETUP_SECONDS = 0.8
-"""The most connection setup time to subtract from a review's timeout, which includes the TLS handshake.
+"""The most time that is subtracted from a review's timeout for the setup of its connection.
 
-If more time passes before the first request, the connection was merely idle.
+The API server's timeout includes that setup, with the TLS handshake. If more time passes between the accept
+and the first request, the connection was merely idle.
 """
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
 _MUTED = logging.Logger(__name__, logging.CRITICAL)
-"""aiohttp would log a traceback for each malformed request."""
+"""A logger that discards aiohttp's errors. aiohttp would log a traceback for each malformed request."""
 
 
 class _Connection(web.RequestHandler):

@@ -8,9 +8,9 @@ slowest just when many pods start. The watch replaces that request for two kinds
 - For any other pod, a *copy* of its JSON is kept for one review.
 
 A watch can lag by any time. That rarely matters for announcing the pod to its daemon, since a pending pod's
-resources seldom change. But a copy may lack a later preemption, after which the pod must not be denied. So
-only the copy of a *new* pod, which was created within ``NEW_SECONDS``, suffices for a denial: a copy cannot
-be older than its pod.
+resources seldom change. But a copy may not show that the pod has since preempted others, and such a pod must
+not be denied. So a denial relies on a copy only if the pod is *new*, which means that it was created within
+``NEW_SECONDS``. A copy cannot be older than its pod, so such a copy is recent.
 
 A pod is still read if it has no copy: the watch has not shown it, or it is too large, or too many pods are
 pending.
@@ -73,7 +73,10 @@ class WatchedPod:
     is_waiting: bool
 
     def is_new(self) -> bool:
-        """Return whether the pod was just created. A time in the future means clock skew, and gives false."""
+        """Return whether the pod was created within ``NEW_SECONDS``.
+
+        A creation time in the future means that the clocks differ, so such a pod does not count as new.
+        """
         return self.created is not None and 0 <= time.time() - self.created.timestamp() < NEW_SECONDS
 
 
@@ -111,7 +114,10 @@ class UnboundPods:
         return self._copies.pop(uid, None)
 
     def forget_copies(self) -> None:
-        """Call this when the watch misses changes. Ordinary pods stay ordinary."""
+        """Drop all copies. Call this when the watch may have missed changes.
+
+        The UIDs of ordinary pods are kept, because an ordinary pod cannot change into another kind.
+        """
         self._copies.clear()
 
     def apply(self, change: Change[WatchedPod]) -> None:

@@ -1,4 +1,7 @@
-"""Which pods may wait for alignment, and until when. The node's daemon says whether a pod would be split.
+"""Decides which pods may wait for alignment, and until when.
+
+A pod with ``WAIT_LABEL``, or in a namespace with that label, is not bound to a node on which it would be
+*split*: placed on more NUMA nodes than it needs. The node's daemon says whether that would happen.
 
 A pod waits because its bindings are denied, and the scheduler tries again within ten seconds. The deadline
 follows from the pod's creation and its label alone, so all replicas of the gate agree on it, also after a
@@ -23,22 +26,25 @@ from numaplace.util.errors import cut
 from numaplace.util.recent import Recent
 
 MAX_SECONDS = 24 * 3600
-"""The longest wait. A label with a larger value counts as this."""
+"""The longest wait. If a label has a larger value, this limit is used instead."""
 
 MAX_WAITING_PODS = 32
 """The most pods that may wait at a time.
 
-The scheduler sends at most 50 requests a second, and a waiting pod can cause about one a second. While one
-pod's binding is reviewed, its resources count as taken, so competing pods are marked as unschedulable. That
-resets the backoff that their denials have built up to one second (``getBackoffTime``). Each retry of a
-competing pod then costs three requests: the status update that marks it, a binding, and the status update for
-its denial.
+The scheduler sends at most 50 requests a second, and each waiting pod can cause about one request a second,
+for the following reason.
+
+While one pod's binding is reviewed, its resources count as taken, so the scheduler marks competing pods as
+unschedulable. Their denials have built up a backoff, but being unschedulable resets it to one second
+(``getBackoffTime``). Each retry of a competing pod then costs three requests: the status update that marks it
+as unschedulable, a binding, and the status update for its denial.
 """
 
 IDLE_SECONDS = 30.0
 """A pod that was not denied for this long no longer counts as waiting.
 
-No node has enough free resources for it, even in sum, so it costs the scheduler no requests.
+The scheduler has stopped sending bindings for such a pod, because no node has enough free resources for it,
+even on all NUMA nodes together. So the pod costs the scheduler no requests.
 """
 
 WAITS = f"{DENIAL_PREFIX}the pod waits for alignment"
@@ -133,8 +139,9 @@ class Waiting:
     def _comes_from_queue(self, pod: PendingPod) -> bool:
         """Return whether the scheduler has kept the pod pending until now, rather than the gate.
 
-        A pod that the gate holds back is also unschedulable for a moment, while a competing pod's attempt
-        takes up the resources. So a recent denial means that it was the gate.
+        A pod that the gate holds back is also unschedulable for a moment, while the resources are reserved
+        for a competing pod's binding. So if the pod was denied recently, it is the gate that has kept it
+        pending.
         """
         history = self._pods.get(pod.uid)
         if history is not None and self._clock() - history.last_at <= IDLE_SECONDS:

@@ -1,6 +1,6 @@
-"""Checks the daemon's access to the API server, by the daemon's metrics. doctor makes no call here.
+"""Checks the daemon's access to the API server. It reads the daemon's reports, and calls no API server.
 
-Placement works without it, so no finding here is a ``problem``.
+Placement works without the API server, so no finding here has the level ``problem``.
 """
 
 from __future__ import annotations

@@ -15,9 +15,10 @@ from numaplace.metrics.labels import HandoverState
 STALE_SECONDS = 60.0
 FILES_SHARE = 0.8
 LEAST_STARVED, STARVED_SHARE = 3, 0.05
-"""The least number and share of decisions that waited for a CPU for which doctor warns.
+"""The thresholds of the warning about decisions that waited too long for a CPU.
 
-Fewer may come from a short pause of the machine.
+doctor warns if both the number of such decisions and their share of all decisions reach these values. Fewer
+of them may come from a short pause of the machine.
 """
 
 

@@ -11,7 +11,7 @@ from numaplace.doctor.findings import Finding
 
 
 def too_large(requests: Sequence[Mapping[ResourceName, int]], capacity: Allocatable) -> Iterator[Finding]:
-    """Yield the requests for more than the whole node has.
+    """Yield a warning for each request that needs more of a resource than the whole node has.
 
     CPUs and memory are checked only if the kubelet allocates them by NUMA node, because it does not report
     them otherwise.

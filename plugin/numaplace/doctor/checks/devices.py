@@ -267,7 +267,10 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
 
 
 def _located(facts: Facts) -> LocatedResources:
-    """Return the kubelet's resources and the scanned ones. As in the daemon, scanned PCI paths win."""
+    """Return the resources that the kubelet reports and those that doctor has scanned.
+
+    If both sources have PCI paths for a resource, those of the scan are used, as in the daemon.
+    """
     found = dict(sorted(facts.positions.located.items()))
     for resource, fact in facts.scans.items():
         if fact.scan.devices:

@@ -1,4 +1,7 @@
-"""Checks the daemon's view of DRA devices. No fault here fails a pod, so no finding is a ``problem``."""
+"""Checks the daemon's view of DRA devices.
+
+None of these faults makes a pod fail, so no finding has the level ``problem``.
+"""
 
 from __future__ import annotations
 

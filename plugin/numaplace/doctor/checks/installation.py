@@ -1,9 +1,12 @@
-"""The parts of an installation outside the daemon: redirected plugins, the gate, fit labels and policies.
+"""Checks the parts of an installation outside the daemon: plugins, the gate, fit labels and policies.
 
 A plugin is *redirected* if it registers with numaplace instead of the kubelet, and *stranded* if no daemon
-then relays it. The objects come from ``kubectl numaplace doctor`` (``doctor.cluster_objects``); without that
-command, this check has no findings. A node without a daemon has no report of its own, so its faults appear in
-the reports of all other nodes.
+then relays it. The *gate* is the admission webhook for pods' bindings (``numaplace.gate``). *Fit labels* are
+Node labels that tell the scheduler what still fits on one NUMA node.
+
+The objects come from ``kubectl numaplace doctor`` (``doctor.cluster_objects``); without that command, this
+check has no findings. A node without a daemon has no report of its own, so its faults appear in the reports
+of all other nodes.
 """
 
 from __future__ import annotations
@@ -42,7 +45,8 @@ def installation(facts: Facts) -> Iterator[Finding]:
     yield from _room_for_upgrade(objects)
     has_gate = bool(facts.config.gate.service_account)
     yield from _gate(objects, expected=has_gate)
-    # The daemon's endpoint also shows a setting from its flags, which doctor's configuration lacks.
+    # The daemon may have got this setting from a flag, which doctor's configuration does not show. So the
+    # daemon also counts as writing labels if its endpoint /fit-labels responds.
     writes_labels = facts.config.cluster.fit_labels or bool(facts.daemon and facts.daemon.fit_labels)
     yield from _stale_labels(objects, writes_labels=writes_labels)
     if writes_labels:

@@ -40,7 +40,7 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
             "restart the kubelet, and then the pod that the file is mounted in; until then steering "
             "ignores the file",
         )
-    # doctor also finds the file by itself, but the daemon reads it only if the key names it.
+    # doctor can find the file by itself, but the daemon reads it only if kubelet.configFile names it.
     if facts.kubelet_differences and facts.config.kubelet.config_file:
         yield Finding.warning(
             "file-differs",
@@ -152,7 +152,10 @@ def _unknown_keys(facts: Facts) -> Iterator[Finding]:
 
 
 def _start_failures(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> Iterator[Finding]:
-    """Yield the settings with which a kubelet does not start. If one runs anyway, it has other settings."""
+    """Yield a finding for each setting with which a kubelet does not start.
+
+    If a kubelet runs anyway, it was started with other settings.
+    """
     runs = facts.kubelet_socket.listening
     gates = settings.gates
     for refusal in start_up_refusals(
@@ -202,9 +205,9 @@ def _not_started(refusal: StartFailure, *, runs: bool) -> Finding:
 
 
 def _contradictions(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
-    """Yield the manager policies that PodResources contradicts.
+    """Yield a warning for each CPU or memory manager policy that PodResources contradicts.
 
-    It reports CPUs and memory only under the static policies.
+    PodResources reports allocatable CPUs and memory only under the static policies.
     """
     capacity = facts.pod_resources.capacity
     if capacity is None:

@@ -81,7 +81,10 @@ def _own_strategy(
 
 
 def _equivalent(facts: Facts, strategy: Strategy) -> str:
-    """Return the equivalent kubelet settings. They name every weight, since the kubelet's default is 0."""
+    """Return the kubelet settings that are equivalent to numaplace's strategy and weights.
+
+    The settings name the weight of every resource, because the kubelet's default weight is 0.
+    """
     weights = facts.config.weights
     named = {name for name, _ in weights.entries if is_memory(name) or is_extended_resource(name)}
     text = ",".join(f"{name}={weights.of(name)}" for name in sorted({*_resources(facts), *named}))

@@ -76,7 +76,10 @@ def _degraded(status: NriStatus | None) -> Iterator[Finding]:
 
 
 def _unusable(facts: Facts, status: NriStatus | None) -> str:
-    """Return why the settings do not fit the node: the daemon's reason, or doctor's own if no daemon runs."""
+    """Return why the settings do not fit the node; empty if they do.
+
+    The reason comes from the daemon. If the daemon reports no NRI status, doctor checks the settings itself.
+    """
     if facts.daemon is not None and status is not None:
         samples = facts.daemon.values("numaplace_nri_inactive")
         unusable = any(sample.value for sample in samples if sample.labels.get("reason") == Inactive.SETTINGS)

@@ -87,7 +87,10 @@ def _socket(facts: Facts) -> Finding:
 
 
 def denied(facts: Facts, what: str) -> Finding:
-    """Return the finding for a denied permission. Its level is ``problem`` for root, and else ``unknown``."""
+    """Return the finding for a denied permission.
+
+    Its level is ``problem`` if doctor runs as root, and ``unknown`` otherwise.
+    """
     if facts.uid:
         return Finding.unknown(
             "permission-denied",

@@ -1,4 +1,4 @@
-"""Whether the scope ``container`` has put the containers of running pods on different NUMA nodes."""
+"""Checks whether the scope ``container`` has put a running pod's containers on different NUMA nodes."""
 
 from __future__ import annotations
 

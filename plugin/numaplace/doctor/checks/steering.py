@@ -1,6 +1,8 @@
 """Checks whether steering can make the Topology Manager follow the strategy, and reports what it does now.
 
 Steering *withholds* topology: it publishes some free devices without their NUMA nodes (``core.steering``).
+
+The *gate* is the admission webhook that announces each pod to its node's daemon (``numaplace.gate``).
 """
 
 from __future__ import annotations
@@ -48,9 +50,13 @@ _DISABLING = (Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED, "turns-unavailable
 
 
 def steering(facts: Facts) -> Iterator[Finding]:
-    """Yield the findings. One that disables steering is a ``problem`` if the strategy needs steering."""
+    """Yield the findings on steering.
+
+    If the strategy needs steering, a warning about something that disables steering is raised to a
+    ``problem``.
+    """
     needed = facts.config.strategies - {Strategy.NONE} and facts.policy != PolicyName.NONE
-    # Under an unknown policy, only the gate shows that steering is expected.
+    # If the policy is unknown, a configured gate is the only sign that the operator expects steering.
     expected = needed and (facts.policy or facts.config.gate.service_account)
     for finding in (*turns(facts), *_steering(facts), *separated_pods(facts)):
         disables = expected and finding.level is Level.WARNING and finding.code in _DISABLING
@@ -79,7 +85,7 @@ def _steering(facts: Facts) -> Iterator[Finding]:
 
 
 def _without_reasons(seen: Steering, *reasons: Reason) -> Steering:
-    """Drop reasons that were already reported."""
+    """Return the daemon's steering status without these reasons, which other findings already report."""
     return replace(
         seen, refusals=tuple(refusal for refusal in seen.refusals if refusal.reason not in reasons)
     )

@@ -1,4 +1,8 @@
-"""The settings that a strategy still needs under an aligning Topology Manager policy."""
+"""The settings that a strategy still needs under an aligning Topology Manager policy.
+
+A policy is *aligning* if it is not ``none``. The kubelet then chooses the NUMA nodes, so the strategy can act
+only through steering (``core.steering``).
+"""
 
 from __future__ import annotations
 
@@ -29,8 +33,8 @@ def obstacle(config: Config, policy: str) -> str:
 def advice(config: Config, policy: str, *, file: str = "") -> str:
     """Return the missing settings as YAML to paste; empty if there are none.
 
-    An empty ``policy`` is unknown, so the advice suits every policy. ``file`` is the path to advise for
-    ``kubelet.configFile``, if that setting is missing.
+    If ``policy`` is empty, the policy is unknown, and the advice suits every policy. ``file`` is the path to
+    advise for ``kubelet.configFile``, if that setting is missing.
     """
     steering, keys, notes = config.steering, [], []
     gated = bool(config.gate.service_account)

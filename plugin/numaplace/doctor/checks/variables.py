@@ -1,4 +1,4 @@
-"""Containers that started without some of their ``NUMAPLACE_GPU_*`` variables."""
+"""Reports containers that started without some of their ``NUMAPLACE_GPU_*`` variables."""
 
 from __future__ import annotations
 
