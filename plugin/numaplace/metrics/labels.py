@@ -1,4 +1,7 @@
-"""The closed sets of label values. Every other label is a resource, a NUMA node or a name from our code."""
+"""The fixed sets of label values.
+
+The value of any other label is a resource name, a NUMA node, or a name that numaplace's code defines.
+"""
 
 from __future__ import annotations
 
@@ -84,9 +87,9 @@ class RejectionResult(StrEnum):
 
     EXPLAINED = "explained"
     CHANGED = "changed"
-    """Only the state of the List before the rejection explains it."""
+    """The node's state has changed. Only an earlier PodResources List explains the rejection."""
     MISMATCH = "mismatch"
-    """The model admits the pod, or rejects it for another reason."""
+    """numaplace's model of the kubelet admits the pod, or rejects it for another reason."""
     UNKNOWN = "unknown"
     """The kubelet's configuration or state is not fully known."""
     SUPPRESSED = "suppressed"
@@ -132,7 +135,10 @@ API_CODES = frozenset(
         "400", "401", "403", "404", "409", "410", "422", "429", "500", "502", "503", "504",
     }
 )  # fmt: skip
-"""The API server's HTTP statuses, and our codes for a missing or unreadable response or missing credentials.
+"""The values of the label ``code`` for requests to the API server.
+
+They are its HTTP statuses, and numaplace's own codes for a missing or unreadable response and for missing
+credentials.
 """
 METHODS = frozenset({"List", "Get", "GetAllocatableResources", "ListPods"})
 CODES = frozenset(
@@ -142,7 +148,9 @@ CODES = frozenset(
         "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED", "DECODE", "TOO_LARGE",
     }
 )  # fmt: skip
-"""gRPC's codes and our own two. Any other code counts as ``OTHER``, so that the label's values are bounded.
+"""gRPC's status codes, and numaplace's own codes ``DECODE`` and ``TOO_LARGE``.
+
+Any other code counts as ``OTHER``, so that the label's values are bounded.
 """
 
 

@@ -356,7 +356,11 @@ class Metrics:
             self._handover.at(one).set(int(one is state))
 
     def follow_watchdog(self, last_kill_seconds: Callable[[], float]) -> None:
-        """Read the last kill's time at each scrape, because a handover's other daemon may be killed later."""
+        """Set the function that returns the time of the watchdog's last kill.
+
+        It is called at each scrape, and not only at the start. During an upgrade the node has two daemons,
+        and the other one may be killed after this one has started.
+        """
         self._watchdog_kill.set_function(last_kill_seconds)
 
     def set_inotify(self, *, available: bool) -> None:

@@ -11,7 +11,10 @@ from prometheus_client.registry import Collector
 from numaplace.metrics.family import PREFIX, Families
 
 PINNED = "pinned"
-"""The ``result`` of a pinned container. The other values say why not (``core.pinning.follow.LeftAlone``)."""
+"""The ``result`` of a pinned container.
+
+The label's other values say why a container was not pinned (``core.pinning.follow.LeftAlone``).
+"""
 
 
 class Inactive(StrEnum):

@@ -14,7 +14,10 @@ MAX_LINE_LENGTH = 2048
 
 
 def parse_samples(text: str) -> Iterator[Sample]:
-    """Yield numaplace's samples. Lines are parsed one by one, so a malformed line loses only itself."""
+    """Yield the samples whose names begin with ``numaplace_``.
+
+    Each line is parsed separately, so a malformed line is skipped without affecting the others.
+    """
     for line in text.split("\n"):
         if line.startswith("numaplace_") and len(line) <= MAX_LINE_LENGTH:
             with suppress(ValueError, IndexError, OverflowError):

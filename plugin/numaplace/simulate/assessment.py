@@ -1,9 +1,10 @@
 """Estimates what numaplace would change on running nodes, by replaying their pods under each setting.
 
 The replay starts from an empty node and lacks the pods that have terminated, so it underestimates
-fragmentation. The node without numaplace is replayed too, as the baseline with the same bias.
+fragmentation. The node is also replayed without numaplace, so that the baseline has the same bias.
 
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
+NUMA node (``core.steering``).
 """
 
 from __future__ import annotations
@@ -45,14 +46,16 @@ STRATEGIES = (Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED)
 class NodeKind:
     """The properties of a node that decide which settings it allows.
 
-    ``policy`` is the kubelet's Topology Manager policy, empty if it is unknown. ``resources`` are those of
-    device plugins with NUMA topology. ``has_gpus`` is true if some of them are GPUs, and ``unlocated_gpus``
-    if there are GPUs without topology. ``claimed_gpus`` is true if a DRA driver has GPUs, and ``cpu_driver``
-    if a DRA driver assigns the CPUs.
+    - ``policy`` is the kubelet's Topology Manager policy, or empty if it is unknown.
+    - ``resources`` are the device plugins' resources that have NUMA topology.
+    - ``has_gpus`` is true if some of these resources are GPUs.
+    - ``unlocated_gpus`` is true if there are GPUs without topology.
+    - ``claimed_gpus`` is true if a DRA driver has GPUs.
+    - ``cpu_driver`` is true if a DRA driver assigns the CPUs.
 
-    ``unattachable`` are the resources to whose plugins numaplace is not known to be able to attach under this
-    kubelet. ``foreign`` are the resources whose devices numaplace would not choose with the recommended
-    values.
+    ``unattachable`` are the resources for which it is not known that numaplace can attach to their plugin
+    under this kubelet (``core.attaching``). ``foreign`` are the resources whose devices numaplace would not
+    choose if it were installed with the recommended chart values.
     """
 
     policy: str
@@ -70,7 +73,8 @@ class NodeKind:
     def of(cls, state: State, view: NodeView) -> NodeKind:
         snapshot = view.snapshot
         one_numa_node = len(view.topology.nodes) == 1
-        # The firmware of such machines often names no NUMA node for a device.
+        # On a machine with one NUMA node, the firmware often names no NUMA node for a device. So GPUs count
+        # there even without topology.
         gpus = packable_gpus(view.located) if one_numa_node else ()
         resources = tuple(
             name
@@ -98,12 +102,14 @@ class NodeKind:
         return replace(kind, foreign=tuple(name for name in resources if name not in chosen))
 
     def redirected(self, state: State) -> dict[ResourceName, str]:
-        """Return the vendor of each resource whose plugin has to register with numaplace, and can.
+        """Return the vendor of each resource whose plugin must be redirected, and can be.
 
-        No plugin has to under an aligning policy, where steering with the marker (``core.steering``) is
-        enough. The SR-IOV operator undoes changes of its plugin, so only a MutatingAdmissionPolicy can
-        redirect that plugin. But an API server with such policies only supports kubelets under which
-        numaplace can attach to it, so that plugin is left out unless it is served already.
+        A *redirected* plugin registers with numaplace instead of the kubelet. Under an aligning policy no
+        plugin needs to be redirected, because steering with the marker (``core.steering``) is enough.
+
+        The SR-IOV plugin is left out unless numaplace serves its resource already. Its operator undoes
+        changes of the plugin, so only a MutatingAdmissionPolicy can redirect it. But an API server that has
+        such policies supports only kubelets under which numaplace can attach to the plugin instead.
         """
         if self.policy != PolicyName.NONE:
             return {}
@@ -133,16 +139,19 @@ class NodeKind:
         """How the chart's ``goal`` would be applied without NRI; ``None`` if it has nothing to place."""
         if self.aligns and (self.resources or self.static_cpus):
             return Enforcement.GATE
-        # The scheduler chooses claimed GPUs, but the goal's fit labels choose their node.
+        # The scheduler chooses the GPUs of DRA claims. A goal still has an effect on them, because its fit
+        # labels guide the scheduler's choice of the node.
         if self.resources != self.foreign or self.claimed_gpus:
             return Enforcement.PREFERRED
         return None
 
     @property
     def settings(self) -> tuple[Setting, ...]:
-        """The kubelet alone, then the settings that need no change of it, the least invasive first.
+        """The settings to compare on this node.
 
-        There are none while the policy is unknown: a replay under a guessed one would mislead.
+        The first is the kubelet without numaplace. The others need no change of the kubelet, and the least
+        invasive comes first. There are no settings while the kubelet's policy is unknown, because a replay
+        under a guessed policy would mislead.
         """
         if not self.policy:
             return ()
@@ -169,9 +178,9 @@ def plugins_of(state: State) -> Plugins:
 class ObservedNode:
     """A running node, as its daemon's ``/state`` shows it.
 
-    ``unpinned`` has the whole CPUs of each Guaranteed container without exclusive CPUs
-    (``unpinned_containers``). ``created_seconds`` gives the order of the replay. ``vendors`` is as in
-    ``api.state.Plugins``.
+    ``unpinned`` has the number of whole CPUs that each Guaranteed container without exclusive CPUs requests
+    (``unpinned_containers``). ``created_seconds`` has the pods' creation times, which give the order of the
+    replay. ``vendors`` is as in ``api.state.Plugins``.
     """
 
     view: NodeView
@@ -250,7 +259,11 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
 
 
 def _as_classified(machine: Machine, node: ObservedNode) -> Machine:
-    """Add which devices are shares of a card, and their plugins. The ids from ``/state`` show neither."""
+    """Return the machine with the daemon's classification of its devices.
+
+    That says which devices are shares of a card, and which vendor's plugin serves each resource. The device
+    ids in ``/state`` show neither.
+    """
     devices = {
         name: tuple(replace(one, unit=node.view.located.get(name, NOT_LOCATED).stated_unit) for one in found)
         for name, found in machine.devices.items()
@@ -272,11 +285,11 @@ def recommended(
     strategies: Iterable[Strategy] = STRATEGIES,
     active: Setting | None = None,
 ) -> Setting | None:
-    """Return the strategy with the fewest rejected pods, then the fewest split containers.
+    """Return the setting whose strategy has the fewest rejected pods, and then the fewest split containers.
 
-    The result keeps the ``active`` setting's enforcement; without one, it has the least invasive. On a tie
-    the active strategy stays; without one, GPUs are packed and everything else is spread, as docs/gains.md
-    concludes.
+    Only settings with one enforcement are compared: that of the ``active`` setting, or the least invasive if
+    no setting is active. On a tie, the active strategy stays. If none is active, a tie is resolved as
+    docs/gains.md concludes: a node with GPUs packs, and any other node spreads.
     """
     settings = [setting for setting in kind.settings if setting.strategy in strategies]
     if not settings:

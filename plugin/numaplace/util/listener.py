@@ -50,12 +50,15 @@ EXHAUSTED_SECONDS: Final = 0.5
 
 ENOUGH_ACTIVE: Final = 32
 ACTIVE_SECONDS: Final = 0.5
-"""If ``ENOUGH_ACTIVE`` connections were used within this time, only one new one is accepted in this time.
+"""The time window in which the listener slows down while it is busy.
 
-This protects the gate's webhook. An API server opens a connection for each admission review that finds no
-free one, but sends the review on the first connection that becomes free. A TLS handshake costs the gate as
-much as three reviews. So a gate that falls behind catches up sooner by serving its open connections. Kept
-connections do not count, because they do not become free soon.
+If ``ENOUGH_ACTIVE`` connections were used within this window, at most one new connection is accepted per
+window.
+
+This protects the gate's webhook. An API server opens a new connection for each admission review that finds no
+free connection. But it then sends the review on whichever connection becomes free first. A TLS handshake
+costs the gate as much as three reviews. So a gate that falls behind catches up sooner by serving its open
+connections. Kept connections do not count, because they do not become free soon.
 """
 
 _BACKLOG = 512
@@ -67,9 +70,10 @@ Serve = Callable[[socket.socket, str], Awaitable[None]]
 class Limits(NamedTuple):
     """The limits of a listener.
 
-    ``most`` limits the ordinary connections in total, and ``of_one_address`` those of one client. ``kept``
-    limits the kept connections, and separately the trusted ones. ``at_once`` connections are accepted between
-    two pauses.
+    - ``most`` limits the ordinary connections in total.
+    - ``of_one_address`` limits the ordinary connections of one client.
+    - ``kept`` limits the kept connections. The trusted connections have a separate limit of the same size.
+    - ``at_once`` is the number of connections that are accepted between two pauses.
 
     With ``grace_seconds``, a connection is evicted only after it has been idle for that long, because its
     client may be sending the next request. New connections wait in the backlog meanwhile, and also while
@@ -120,11 +124,13 @@ class Listener:
     """Accepts connections until ``close``, and owns the socket. Create it on the event loop.
 
     If a client has reached its limit, its own oldest connection is evicted. If the total has been reached,
-    the oldest connection of the client with the most connections is evicted. The new connection always wins,
-    because a probe of the kubelet sends its request at once, and gets its response at once.
+    the oldest connection of the client with the most connections is evicted. The new connection is the one
+    that stays, so that the kubelet's probes get through. They need a connection only for a moment, because
+    they send their request and get the response at once.
 
     A trusted address may send a burst, because its connections have their own pool. While ``awaits_bursts``
-    returns true, an address that is not trusted yet may send one too: only the total is limited then.
+    returns true, an address that is not trusted yet may also send a burst: the limit for one address does not
+    apply then, only the total.
     """
 
     def __init__(
@@ -162,7 +168,7 @@ class Listener:
 
     @contextmanager
     def kept(self, task: asyncio.Task[None] | None) -> Iterator[bool]:
-        """Exempt the task's connection from eviction meanwhile; yield False if too many are exempt."""
+        """Exempt the task's connection from eviction during the block; yield False if too many are exempt."""
         if task not in self._clients:
             yield task in self._trusted_connections
             return

@@ -5,10 +5,10 @@ core, a daemon with a small CPU request runs for a few milliseconds, and then wa
 on the wall clock then expires although the peer's response has arrived, and the pod loses its placement.
 Giving up saves little, because the daemon still has to read that response.
 
-So time is counted in short steps of a timer. A late step counts little more than a punctual one, unless the
-event loop was computing. For example, a PodResources List that takes three short turns on a CPU within 600 ms
-has used 18 ms of its limit. This also covers a CPU limit's throttling. On an idle node, it equals the wall
-clock.
+So time is counted in short steps of a timer. If a step ends late, it counts little more than a punctual step,
+unless the delay was the event loop's own computing. For example, if the daemon gets a CPU for three short
+moments within 600 ms while it awaits a PodResources List, only 18 ms count. Throttling by a CPU limit is
+discounted in the same way. On an idle node, the counted time equals the wall-clock time.
 
 Use ``asyncio.timeout`` where the caller has a limit of its own, as the container runtime and the gate have.
 """

@@ -12,8 +12,8 @@ class ProblemLog:
     """Logs one kind of problem as ``event``, and its end as ``over``, if that is given.
 
     A key distinguishes variants of the problem, such as error codes, and a new key is always logged. While
-    the problem lasts, the same key is logged again after ``repeat_seconds``. If it ends and returns, it is
-    logged at most once in ``quiet_seconds``. ``clock`` is monotonic, in seconds.
+    the problem lasts, the same key is logged again after ``repeat_seconds``. If the problem ends and returns,
+    it is logged at most once in ``quiet_seconds``. ``clock`` is monotonic, in seconds.
     """
 
     def __init__(

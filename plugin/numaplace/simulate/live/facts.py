@@ -19,10 +19,12 @@ Section = tuple[dict[str, Any], tuple[str, ...]]
 
 @dataclass(frozen=True, slots=True)
 class KubeletFacts:
-    """A KubeletConfiguration and its ``source``. The clause ``problem`` says why it is missing or doubtful.
+    """A KubeletConfiguration, and the ``source`` from which it was read.
 
-    ``policy`` and ``scope`` are the Topology Manager's as the running daemon knows them, else empty.
-    ``version`` is empty if it is not known.
+    ``problem`` is a clause that says why the configuration is missing or doubtful.
+
+    ``policy`` and ``scope`` are the Topology Manager's settings as the running daemon knows them. They are
+    empty if they are not known, and so is ``version``.
     """
 
     document: Mapping[str, Any] = field(default_factory=dict)
@@ -37,8 +39,8 @@ class KubeletFacts:
 class LiveNode:
     """A live node. ``view`` has its memory, and the devices' true topology even if steering hides it.
 
-    ``specs`` are the known pod specs, ``places`` the PCI paths of devices. ``config`` is the daemon's
-    configuration, if known.
+    ``specs`` are the known pod specs, and ``places`` has the PCI paths of the devices. ``config`` is the
+    daemon's configuration, if known.
     """
 
     view: NodeView

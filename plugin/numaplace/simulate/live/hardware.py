@@ -1,4 +1,4 @@
-"""The ``node`` section: NUMA nodes, CPUs, devices."""
+"""Writes the ``node`` section of a live node's scenario: its NUMA nodes, CPUs and devices."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The ``kubelet`` section, from the kubelet's configuration or else inferred from the PodResources API."""
+"""Writes the ``kubelet`` section of a live node's scenario.
+
+The settings come from the kubelet's configuration, or else are inferred from the PodResources API.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +56,10 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
 
 
 def _option_gates(settings: KubeletSettings) -> dict[str, bool]:
-    """Return the feature gates of policy options that are set, by name or by ``AllAlpha`` and ``AllBeta``."""
+    """Return the feature gates for policy options that the kubelet's configuration sets.
+
+    A gate counts as set if the configuration names it, or if ``AllAlpha`` or ``AllBeta`` changes its default.
+    """
     values = {name: settings.alpha(name) if "Alpha" in name else settings.beta(name) for name in GATES}
     return {name: on for name, on in values.items() if name in settings.gates or on == ("Alpha" in name)}
 
@@ -77,7 +83,7 @@ def _of(document: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:
 def _inferred(node: LiveNode) -> dict[str, Any]:
     """Infer the managers' settings from GetAllocatableResources.
 
-    It reports CPUs and memory only if their managers are static.
+    That call reports CPUs and memory only if their managers have a static policy.
     """
     allocatable, topology = node.view.allocatable, node.view.topology
     document: dict[str, Any] = {"cpuManagerPolicy": "none", "memoryManagerPolicy": "None"}

@@ -1,4 +1,4 @@
-"""The ``placement`` section: the daemon's own settings."""
+"""Writes the ``placement`` section of a live node's scenario, from the daemon's own settings."""
 
 from __future__ import annotations
 
@@ -49,7 +49,11 @@ def placement_section(
 
 
 def _resources(config: Config, redirected: Collection[ResourceName]) -> list[dict[str, Any]]:
-    """Return the keys that affect placement. A plugin that is not attached counts as redirected."""
+    """Return the entries of ``resources``, with only the keys that affect placement.
+
+    ``redirected`` are the vendor plugins' resources to which numaplace does not attach. Their plugins are
+    assumed to register with numaplace, so they get the key ``relay``.
+    """
     entries: dict[ResourceName, dict[str, Any]] = {name: {"relay": {}} for name in sorted(redirected)}
     for one in config.resources:
         if one.strategy is not None:

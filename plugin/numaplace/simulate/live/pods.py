@@ -1,4 +1,4 @@
-"""The ``running`` section: each pod with its requests and its allocations."""
+"""Writes the ``running`` section of a live node's scenario: each pod's requests and allocations."""
 
 from __future__ import annotations
 

@@ -1,8 +1,11 @@
-"""AMD's k8s-device-plugin: the closest GPUs or partitions, and among equal ones the lowest PCI addresses.
+"""A model of AMD's k8s-device-plugin, which prefers the GPUs or partitions that are closest together.
 
-It follows ``BestEffortPolicy.Allocate``, and ignores the order of the call. Cards are ordered by their free
-partitions, the fewest first, and then by address; a whole GPU is a card with one partition. A candidate has
-all free partitions of some cards, and the remainder from one more. The first with the lowest cost wins.
+The model follows ``BestEffortPolicy.Allocate``, and ignores the order of the ids in the call. A GPU that is
+not partitioned counts as a card with one partition.
+
+The cards are ordered by their number of free partitions, the fewest first, and then by PCI address. Each
+candidate set takes all free partitions of some cards, and the remainder from one more card. The first
+candidate with the lowest cost wins, so ties go to the lowest PCI addresses.
 """
 
 from __future__ import annotations
@@ -48,7 +51,10 @@ def choose(pool: Pool, call: PreferredCall) -> Sequence[DeviceId]:
 
 
 def _address(device: Device) -> str:
-    """Return the PCI address. It is empty if the scenario has none; the scenario's order is used then."""
+    """Return the device's PCI address; empty if the scenario states none.
+
+    If any device lacks an address, the devices keep the scenario's order.
+    """
     return next(filter(_ADDRESS.fullmatch, (device.id, *device.pci_path[-1:])), "")
 
 

@@ -38,7 +38,7 @@ def vendors_of(machine: Machine) -> Vendors:
 
 
 def without_numaplace(vendors: Vendors, seed: int | str | None) -> Answer:
-    """Return the choice of the kubelet and the plugins.
+    """Return a function that chooses devices as the kubelet and the vendors' plugins do.
 
     The kubelet iterates over a Go map (``devicesToAllocate``). So it offers devices in random order, and
     takes random ones if the plugin has no preference. Without a seed, the lowest ids come first.

@@ -1,4 +1,4 @@
-"""Intel's GPU plugin: it takes shares (replicas) of different cards, in the order of the request."""
+"""A model of Intel's GPU plugin, which takes shares (replicas) of different cards in the call's order."""
 
 from __future__ import annotations
 

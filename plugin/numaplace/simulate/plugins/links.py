@@ -1,4 +1,4 @@
-"""Sets of GPUs, judged by the links between each two of them."""
+"""Scores sets of GPUs by the links between each two of their GPUs."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ Link = Callable[[DeviceId, DeviceId], int]
 """The score of the link between two GPUs; more is better."""
 
 MAX_EXACT_GPUS = 10
-"""The plugins try every combination: millions for 16 GPUs. With more than this, the models use ``grown``."""
+"""The most GPUs for which the models try every combination, as the real plugins do.
+
+There are millions of combinations for 16 GPUs, so with more GPUs the models approximate with ``grown``.
+"""
 _MAX_STARTS = 64
 
 
@@ -20,7 +23,10 @@ def score_of(gpus: Iterable[DeviceId], link: Link) -> int:
 
 
 def grown(gpus: Sequence[DeviceId], required: Sequence[DeviceId], size: int, *, link: Link) -> list[DeviceId]:
-    """Approximate the best set: start at each GPU, and keep adding the one with the best links to the set.
+    """Return an approximation of the best-linked set of ``size`` GPUs.
+
+    A set is grown by repeatedly adding the GPU with the best links to it. It starts with the ``required``
+    GPUs. If there are none, a set is grown from each GPU, and the best result wins.
 
     The order of ``gpus`` breaks ties.
     """
@@ -37,7 +43,8 @@ def grown(gpus: Sequence[DeviceId], required: Sequence[DeviceId], size: int, *, 
         return grow(list(required))
     if size in (1, len(gpus)):
         return list(gpus[:size])
-    # No real machine has more GPUs. Trying every start would take time cubic in their number.
+    # No real machine has more than ``_MAX_STARTS`` GPUs. For a larger scenario, try only one start, because
+    # trying all would take time cubic in the number of GPUs.
     starts = gpus if len(gpus) <= _MAX_STARTS else gpus[:1]
     return max((grow([gpu]) for gpu in starts), key=lambda chosen: score_of(chosen, link))
 

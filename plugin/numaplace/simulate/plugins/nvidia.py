@@ -1,11 +1,12 @@
-"""NVIDIA's k8s-device-plugin: the best-linked whole GPUs, and shares of the least busy cards.
+"""A model of NVIDIA's k8s-device-plugin. It prefers well-linked GPUs, and shares of the least busy cards.
 
-For whole GPUs it follows ``bestEffortPolicy.Allocate`` of go-gpuallocator. That divides all offered GPUs into
-sets of the requested size, takes the division with the highest sum of scores, and returns its best set. The
-order of the call breaks ties, so a request for one GPU gets the first.
+For whole GPUs, the model follows ``bestEffortPolicy.Allocate`` of go-gpuallocator. That function divides all
+available GPUs into sets of the requested size, takes the division with the highest sum of scores, and returns
+that division's best set. The order of the ids in the call breaks ties, so a request for one GPU gets the
+first available GPU.
 
-For example, the offer is ``a b c d``, and only ``b d`` have an NVLink. The best division into twos is
-``a c`` and ``b d``, and the response is ``b d``.
+For example, a container requests two of the GPUs ``a b c d``, and only ``b d`` have an NVLink. The best
+division into pairs is ``a c`` and ``b d``, and the response is ``b d``.
 """
 
 from __future__ import annotations
@@ -23,10 +24,12 @@ from numaplace.simulate.plugins.pool import Pool, optional
 
 _PCI_SCORES = {Level.CARD: 60, Level.PIX: 50, Level.PXB: 40, Level.PHB: 30, Level.NODE: 20, Level.SYS: 10}
 _NVLINK_SCORE = 100
-"""For each link of a pair, on top of its PCI score (``calculateGPUPairScore``)."""
+"""The score that each NVLink adds to the PCI score of a pair of GPUs (``calculateGPUPairScore``)."""
 
 _Set = tuple[int, ...]
-"""Indexes of available GPUs. Higher indexes are padding, which fills up to a multiple of the requested size.
+"""A set of GPUs, as indexes into the list of available GPUs.
+
+An index beyond that list is *padding*: a mock GPU that makes the total a multiple of the requested size.
 """
 
 

@@ -1,8 +1,8 @@
 """The ``kubelet`` section: a KubeletConfiguration, alone or inside another object.
 
-``adapters.kubelet.config`` finds, validates and reads it, as for ``doctor`` and the daemon. Three rules are
-special to scenarios: strings need no quotes, settings that the resource managers do not read may have any
-value, and a misspelt key is an error.
+``adapters.kubelet.config`` finds, validates and reads the configuration, as it does for ``doctor`` and the
+daemon. Three rules are special to scenarios: strings need no quotes, settings that the resource managers do
+not read may have any value, and a misspelt key is an error.
 """
 
 from __future__ import annotations
@@ -149,8 +149,12 @@ def _parts(key: str, node: Node, problems: Problems) -> Iterator[tuple[Found, Ke
 
 
 def _check(document: Mapping[str, Any], keys: Keys, flagged: Mapping[str, str], *, minor: int) -> None:
-    """Add a problem for each invalid value. ``flagged`` locates the flag for each key that a flag sets."""
-    # Without a version, check only the managers' gates. An older kubelet may not have locked the others yet.
+    """Add a problem for each invalid value.
+
+    For each key that a command-line flag sets, ``flagged`` has the flag and its source location.
+    """
+    # A locked feature gate can no longer be changed from its default. If the kubelet's version is unknown,
+    # check only the managers' gates for that, because an older kubelet may not have locked the others yet.
     locked = (gate for gate in locked_gates(document, minor=minor) if minor or "ManagerPolicy" in gate.key)
     for refusal in (*refusals(document, minor=minor), *locked):
         top, _, subkey = refusal.key.partition(".")

@@ -46,9 +46,9 @@ _REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController
 KINDS = ("Pod", *_REPLICATED, "DaemonSet", "Job", "CronJob")
 _EXPECTED = f"expected {', '.join(KINDS)}, another kind with pod templates, or a List of them"
 _RUNTIMES = ("TrainingRuntime", "ClusterTrainingRuntime", "LLMInferenceServiceConfig")
-"""These create no pods, but their templates are where a pod's resources and node affinity are written."""
+"""These kinds create no pods, but a user writes a pod's resources and node affinity into their templates."""
 _BLUEPRINTS = ("Template", "Runtime", *_RUNTIMES)
-"""Kinds with such an ending have pod templates for other objects, and create no pods."""
+"""A kind whose name ends with one of these has pod templates for other objects, and creates no pods."""
 
 CLAIM_TEMPLATE = "ResourceClaimTemplate"
 
@@ -69,10 +69,13 @@ class ManifestError(ConfigError):
 class Workload:
     """An object that has pods. ``pod`` is its template under the object's name, or the Pod itself.
 
-    ``replicas`` is the number of pods that run at a time; one for a DaemonSet. ``node`` is ``spec.nodeName``.
-    ``keys`` reads the object in its file. An object with several templates has a workload for each, whose
-    ``pod`` is named after the object and the template. ``selects`` is true if the pod has a ``nodeSelector``
-    or a required node affinity.
+    - ``keys`` reads the object in its file.
+    - ``replicas`` is the number of pods that run at a time. It is 1 for a DaemonSet.
+    - ``node`` is the pod's ``spec.nodeName``.
+    - ``selects`` is true if the pod has a ``nodeSelector`` or a required node affinity.
+
+    An object with several templates has one workload for each template. Its ``pod`` is then named after both
+    the object and the template.
     """
 
     kind: str
@@ -99,7 +102,7 @@ class Workload:
         return text_at(self.keys.section, "status", name) if self.kind == "Pod" else ""
 
     def pods(self) -> Iterator[Pod]:
-        """Yield a Pod itself, and the replicas of another kind as ``name-0``, ``name-1`` and so on."""
+        """Yield the workload's pods: a Pod itself, or replicas named ``name-0``, ``name-1`` and so on."""
         if self.kind == "Pod":
             yield self.pod
             return
@@ -126,9 +129,10 @@ def parse_manifests(
 ) -> Manifests:
     """Return the workloads of a text as ``kubectl apply -f`` takes it, or ``kubectl get`` prints it.
 
-    ``source`` is its name in messages, and ``namespace`` is for objects without one. Raises ``ConfigError``,
-    also if the text has no workload. Claims and node selectors get a note, because a kubelet's decision does
-    not depend on them, unless the pods are read ``for_scheduler``.
+    ``source`` is the text's name in messages. ``namespace`` is used for objects that name no namespace. A
+    kubelet's decision does not depend on resource claims or node selectors, so a note says that they are
+    ignored. With ``for_scheduler`` there is no such note. Raises ``ConfigError`` if the text is invalid or
+    has no workload.
     """
     try:
         documents, problems = parse_documents(text, source=source, max_entries=MAX_MANIFEST_ENTRIES)
@@ -184,12 +188,12 @@ def read_manifests(
     """Return the workloads of the objects; problems are added to those of the file.
 
     An object without pods gets a note, unless its kind has no effect. With ``need_pods``, it is a problem if
-    no object has pods. If there are several objects, pods that have ended are left out. So is an owner whose
-    pods or ReplicaSets are among the objects.
+    no object has pods. If there are several objects, pods that have ended are left out. An owner, such as a
+    Deployment, is left out if its pods or ReplicaSets are among the objects, so that no pod counts twice.
 
     With ``runtimes``, the templates of ``_RUNTIMES`` are workloads too. That suits commands that examine one
-    pod, but a scenario would create pods that do not exist. With ``claims``, claim templates are returned
-    instead of getting a note.
+    pod. A scenario does not use it, because it would then create pods that do not exist. With ``claims``,
+    claim templates are returned instead of getting a note.
     """
     found = [item for keys in objects for item in _items(keys, default_kind="Pod")]
     claim_templates = tuple(keys.section for kind, keys in found if claims and kind == CLAIM_TEMPLATE)
@@ -240,7 +244,10 @@ def read_pod_manifest(keys: Keys) -> Pod | None:
 
 
 def _items(keys: Keys, *, default_kind: str) -> Iterator[tuple[str, Keys]]:
-    """Yield kind and object. The API server leaves out the kind of a PodList's items."""
+    """Yield (kind, object) for each item of a List, or for the object itself if it is no List.
+
+    The API server omits the kind of a PodList's items, so it is derived from the List's kind.
+    """
     kind = text_at(keys.section, "kind")
     if "items" in keys.section.entries and (not kind or kind.endswith("List")):
         for item in keys.mappings("items"):
@@ -250,7 +257,10 @@ def _items(keys: Keys, *, default_kind: str) -> Iterator[tuple[str, Keys]]:
 
 
 def _is_built_in(kind: str, item: Section) -> bool:
-    """Return whether the object is one of ``KINDS``, or has both the name and the layout of one."""
+    """Return whether the object is one of ``KINDS``.
+
+    A custom resource counts too if it has such a kind's name, and its pod template at the same path.
+    """
     path = _OWNER_PATHS.get(kind, ("spec",))
     return kind in KINDS and (_of_kubernetes(item) or at(item, *path, "template", "spec") is not None)
 

@@ -1,6 +1,7 @@
 """Notes about settings that have no effect on the node that a scenario describes.
 
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
+NUMA node (``core.steering``).
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ _NO_DISTANCES = "node.distances has no NUMA nodes that are closer to each other 
 
 
 def no_effect_notes(scenario: Scenario) -> Iterator[str]:
-    """Yield a note for each such setting; invalid options are left for the simulator to reject."""
+    """Yield a note for each setting without effect. Invalid options are left for the simulator to reject."""
     places = scenario.kubelet.places
     for key, what, why in _of_kubelet(scenario):
         place = f"{places[key]}: " if key in places else ""
@@ -39,8 +40,9 @@ def no_effect_notes(scenario: Scenario) -> Iterator[str]:
 def attached_notes(scenario: Scenario, pods: Sequence[Pod]) -> Iterator[str]:
     """Yield a note about the arriving pods that cannot be steered.
 
-    numaplace is only attached to the plugins of their devices, and so cannot change the topology that those
-    publish. Such pods need the marker (``core.steering``).
+    numaplace is only *attached* to the plugins of these pods' devices: it chooses the devices, but the
+    plugins themselves publish the topology, so steering cannot change it. Such pods need the marker
+    (``core.steering``).
     """
     gated = scenario.enforcement is Enforcement.GATE
     if scenario.kubelet.policy is PolicyName.NONE or not (

@@ -1,7 +1,7 @@
-"""The ``placement`` and ``allocated`` sections.
+"""Reads a scenario's ``placement`` and ``allocated`` sections.
 
-``placement`` takes keys of the daemon's configuration: the top-level keys that affect placement, and, on the
-same level, the keys of the configuration's own ``placement`` section.
+``placement`` takes two groups of keys of the daemon's configuration, side by side. The first group is the
+top-level keys that affect placement. The second is the keys of the configuration's own ``placement`` section.
 """
 
 from __future__ import annotations

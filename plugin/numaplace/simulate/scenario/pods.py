@@ -81,8 +81,8 @@ def read_spec(
         claims=_read_claims(spec.section, status),
     )
     statuses = (*items_at(status, "initContainerStatuses"), *items_at(status, "containerStatuses"))
-    # Kubernetes 1.32 has no allocatedResources. While a resize is pending, the status's requests are used
-    # instead.
+    # The status of Kubernetes 1.32 has no allocatedResources. Without that field, the requests in the
+    # container's status are used while a resize is pending.
     pending = text_at(status, "resize") in ("Proposed", "Deferred", "Infeasible")
     path = ("resources", "requests") if pending else ("allocatedResources",)
     allocated = {
@@ -178,7 +178,7 @@ def _read_containers(keys: Keys, list_name: str, *, stored: bool) -> Iterator[Co
 
 
 def _read_amounts(keys: Keys) -> tuple[dict[ResourceName, int], dict[ResourceName, int]]:
-    """Return the requests and the limits. In the short form, one amount is both."""
+    """Return the requests and the limits. In the short form, each amount is both request and limit."""
     explicit = [name for name in ("requests", "limits") if name in keys.section.entries]
     requested, limited = keys.mapping("requests"), keys.mapping("limits")
     requests = {} if requested is None else read_amounts(requested, of_pod=True)

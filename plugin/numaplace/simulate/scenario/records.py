@@ -31,7 +31,7 @@ Links = Mapping[frozenset[DeviceId], int]
 
 @dataclass(frozen=True, slots=True)
 class NumaNode:
-    """One NUMA node. ``sizes`` are its bytes by type; ``memory`` is all of it, hugepages included."""
+    """One NUMA node. ``sizes`` has its bytes by memory type. The type ``memory`` includes the hugepages."""
 
     id: int
     cpus: frozenset[int]
@@ -49,10 +49,11 @@ class CpuGroups:
 
 @dataclass(frozen=True)
 class Machine:
-    """The hardware. ``numa_nodes`` by ascending id; ``distances`` has a row and a column for each of them.
+    """The hardware.
 
-    ``plugins`` has the vendor plugins that a daemon has identified. Those of other resources are inferred
-    from device ids and resource names.
+    ``numa_nodes`` are sorted by id, and ``distances`` has a row and a column for each of them. ``plugins``
+    has the vendor plugins that a daemon has identified. For any other resource, the plugin is inferred from
+    the device ids and the resource name.
     """
 
     numa_nodes: tuple[NumaNode, ...]
@@ -100,9 +101,9 @@ def _hives(gpus: Iterable[DeviceId], links: Links) -> tuple[Ids, ...]:
 class ScenarioKubelet(KubeletSettings):
     """The settings of a valid KubeletConfiguration, with those that only the simulator reads.
 
-    ``states_reservation`` is true if the file says how much the node reserves. Otherwise that is the sum of
-    ``reservedMemory`` and ``reservedSystemCPUs``. ``places`` has the source location of each key, and
-    ``notes`` describe the ignored input.
+    ``states_reservation`` is true if the file says how much the node reserves. Otherwise the reservation is
+    taken from ``reservedMemory`` and ``reservedSystemCPUs``. ``places`` has the source location of each key,
+    and ``notes`` describe the ignored input.
     """
 
     policy: PolicyName = PolicyName.NONE
@@ -118,9 +119,12 @@ class ScenarioKubelet(KubeletSettings):
 class Enforcement(StrEnum):
     """The mechanism that applies the strategy.
 
-    ``kubelet`` is a kubelet with KEP-6007, and ``preferred`` is numaplace's GetPreferredAllocation alone.
-    ``steering`` and ``gate`` also steer the Topology Manager, without and with the binding gate. With
-    ``nri``, numaplace assigns CPUs and memory itself.
+    - ``off``: nothing applies it.
+    - ``kubelet``: a kubelet that implements KEP-6007 applies it.
+    - ``preferred``: numaplace only responds to GetPreferredAllocation.
+    - ``steering``: numaplace also steers the Topology Manager (``core.steering``), without the binding gate.
+    - ``gate``: numaplace steers with the binding gate, which announces each pod before its admission.
+    - ``nri``: numaplace assigns CPUs and memory itself.
     """
 
     OFF = "off"
@@ -195,10 +199,12 @@ Step = Create | Delete | Health
 class Scenario:
     """A machine, its kubelet's and numaplace's settings, and the steps to run.
 
-    ``enforcement_place`` is the source location of the key ``enforcement``. ``notes`` describe input that has
-    no effect. ``attached`` are the resources whose own plugins publish their topology, which steering cannot
-    change. ``variables`` is the setting of that name. ``states_closest`` is true if the file sets
-    ``preferClosestNUMANodes``. ``kubelet_versions`` is ``steering.kubeletVersions``.
+    - ``enforcement_place`` is the source location of the key ``enforcement``.
+    - ``notes`` describe input that has no effect.
+    - ``attached`` are the resources whose own plugins publish their topology, so steering cannot change it.
+    - ``variables`` is true if containers get the ``NUMAPLACE_GPU_*`` variables.
+    - ``states_closest`` is true if the file sets ``preferClosestNUMANodes``.
+    - ``kubelet_versions`` is the setting ``steering.kubeletVersions``.
 
     numaplace serves its ``own`` resources without a vendor's plugin. For the resources in
     ``numaplace_first``, numaplace chooses the devices, and the vendor's plugin only breaks ties. For all

@@ -126,7 +126,10 @@ class _History:
             )
 
     def _add(self, pod: Pod, problem: Callable[[str], None], *, where: str) -> None:
-        """Append the step. Its number is part of the UID: a pod that is created again is another pod."""
+        """Append a step that creates the pod.
+
+        The step's number is part of the UID, because a pod that is created again is another pod.
+        """
         if pod.name and pod.key in self._created:
             problem(f'a pod named "{pod.name}" was created at {self._created[pod.key]} and not deleted since')
         self._created[pod.key] = where
@@ -157,7 +160,10 @@ class _History:
 
 
 def _oldest_first(workloads: Sequence[Workload]) -> Iterator[Workload]:
-    """Sort the pods from an API server by age, as kubectl lists them by name. Others keep their place."""
+    """Sort the pods that come from an API server by creation time, because kubectl lists them by name.
+
+    Other workloads keep their position.
+    """
     stored = iter(sorted(filter(attrgetter("created"), workloads), key=attrgetter("created")))
     return (next(stored) if workload.created else workload for workload in workloads)
 

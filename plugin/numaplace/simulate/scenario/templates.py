@@ -1,8 +1,9 @@
 """Finds the pod templates in an object of any kind, and how many pods each has.
 
-The counts of all mappings above a template multiply, as in a RayCluster, LeaderWorkerSet, JobSet, PyTorchJob,
-MPIJob and Volcano's Job: ``replicas: 2`` above a group with ``size: 3`` gives six pods. This only
-approximates the controllers, so a note shows the user the resulting counts.
+A template's number of pods is the product of the counts in all mappings above it, as in a RayCluster,
+LeaderWorkerSet, JobSet, PyTorchJob, MPIJob and Volcano's Job. For example, ``replicas: 2`` above a group with
+``size: 3`` gives six pods. The rule only approximates the controllers, so a note shows the user the resulting
+counts.
 
 A template is a PodTemplateSpec, with ``metadata`` and ``spec``, or a *bare* PodSpec, as in KServe and Grove.
 """
@@ -36,7 +37,10 @@ class Template:
 
 
 def templates_in(kind: str, spec: Keys) -> tuple[list[Template], list[str]]:
-    """Return an object's templates, and the paths of the ``resources`` outside of them, as in patches."""
+    """Return an object's templates, and the paths of the ``resources`` fields that are not read.
+
+    Such fields are outside of any complete template, for example in a patch.
+    """
     search = _Search(kind)
     search.visit(spec, spec.section, role="", replicas=1)
     return search.templates, search.unread
@@ -80,7 +84,10 @@ class _Search:
                 self.visit(child, labelled if name == "spec" else section, role=own_role, replicas=count)
 
     def _add(self, template: Template) -> None:
-        """Keep a template, unless a nameless container shows that a controller completes it."""
+        """Keep a template if all its containers have names.
+
+        A nameless container shows that a controller completes the template, so its resources count as unread.
+        """
         containers = items_at(template.keys.section, "spec", "containers")
         if containers and all(text_at(container, "name") for container in containers):
             self.templates.append(template)
@@ -160,7 +167,10 @@ def _share(keys: Keys, name: str, item: str) -> int:
 
 
 def _kserve_workers(keys: Keys) -> int:
-    """Return the workers of one replica. The size (``ParallelismSpec.GetSize``) includes the leader."""
+    """Return the number of worker pods in one replica of a KServe service.
+
+    The replica's size (``ParallelismSpec.GetSize``) includes the leader, which is subtracted.
+    """
     size = 1
     if parallelism := keys.mapping("parallelism"):
         ranks, ranks_per_pod = _count(parallelism, "data", 0), _count(parallelism, "dataLocal", 0)

@@ -3,7 +3,8 @@
 Everything else stays as the scenario has it: the machine, the kubelet's configuration, the weights and the
 initial allocations.
 
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
+NUMA node (``core.steering``). A *goal* is the chart's name for a strategy: ``pack`` or ``spread``.
 """
 
 from __future__ import annotations
@@ -35,15 +36,19 @@ from numaplace.util.errors import InputError, ScenarioError
 _WAYS = {Enforcement.STEERING: "no gate", Enforcement.KUBELET: "KEP-6007", Enforcement.NRI: "nri"}
 
 MAX_RUN_WORK = 100_000
-"""The limit on the containers times the sets of NUMA nodes that get hints. Such a run takes a few seconds."""
+"""The limit on the work of one run. A run at this limit takes a few seconds.
+
+The work is the number of containers times the number of NUMA node sets that get hints.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
     """One way to run the steps. If it picks devices ``by_chance``, it is run many times.
 
-    ``always`` sets ``steering.mode: always``. ``unsteered`` only changes the title. It marks ``preferred``
-    under an aligning kubelet, where the chart's goal would also steer.
+    ``always`` sets ``steering.mode: always``. ``unsteered`` only changes the title to "no steering". It is
+    set for the enforcement ``preferred`` under an aligning kubelet, because the chart's goal would also steer
+    there.
     """
 
     enforcement: Enforcement
@@ -57,7 +62,10 @@ class Setting:
 
     @property
     def title(self) -> str:
-        """The name in tables. A goal's name alone stands for the way in which the chart applies that goal."""
+        """The setting's name in tables.
+
+        If the setting applies a goal in the same way as the chart does, the title is just the goal's name.
+        """
         if self.by_chance:
             return "without numaplace"
         goal = next((goal for goal, strategy in GOALS.items() if strategy is self.strategy), "no strategy")
@@ -69,8 +77,9 @@ class Setting:
 class Compared:
     """The result of a setting. ``problems`` say why the node does not allow it.
 
-    ``measures``, ``poorly_linked`` and ``separated`` are means of the runs, and ``typical_seed`` gives the
-    median run. ``not_steered`` counts pods by the reason why steering did not act.
+    ``measures``, ``poorly_linked`` and ``separated`` are the means of the ``Run`` fields of these names.
+    ``typical_seed`` is the seed of the median run. ``not_steered`` counts pods by the reason why steering did
+    not act.
     """
 
     setting: Setting
@@ -87,7 +96,8 @@ class Compared:
 def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
     """Return the operator's choices: no numaplace, each goal, the file's own setting, and NRI.
 
-    A goal acts through the gate. Under the Topology Manager's policy ``none`` there is nothing to steer.
+    Under an aligning Topology Manager policy, a goal steers through the binding gate. Under the policy
+    ``none`` there is nothing to steer, so a goal acts only through GetPreferredAllocation.
     """
     aligns = scenario.kubelet.policy is not PolicyName.NONE
     of_goals = Enforcement.GATE if aligns else Enforcement.PREFERRED
@@ -202,7 +212,8 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     if gains_goal and not scenario.states_closest:
         placement = replace(placement, prefer_closest=True)
     if setting.enforcement in (Enforcement.PREFERRED, Enforcement.GATE):
-        # These columns compare strategies, so each has one for all resources.
+        # These settings are shown to compare strategies. So each applies its strategy to all resources, and
+        # the strategies for single resources are dropped.
         placement = replace(placement, strategies={})
     if setting.always:
         placement = replace(placement, always=True)

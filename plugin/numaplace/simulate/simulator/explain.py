@@ -42,10 +42,12 @@ class Lack:
 class MaskView:
     """One NUMA node set in one decision.
 
-    ``hints`` has each resource's hint for exactly this set. A resource without such a hint is in ``vetoes``,
-    unless it has no preference at all. ``withheld`` are the resources whose free devices on this set are
-    published without topology, by steering. ``merged`` is the set's merged hint, or ``None`` if the policy
-    never compared it. ``lost_by`` is the rule by which the chosen hint beats it.
+    - ``hints`` has each resource's hint for exactly this set.
+    - ``vetoes`` are the resources without such a hint, except those that have no preference at all.
+    - ``lacks`` has the amounts of those vetoing resources of which the set has too little.
+    - ``merged`` is the set's merged hint, or ``None`` if the policy never compared it.
+    - ``lost_by`` is the rule by which the chosen hint beats the merged hint.
+    - ``withheld`` are the resources whose free devices on this set steering publishes without topology.
     """
 
     mask: int
@@ -62,11 +64,12 @@ class MaskView:
 class DecisionView:
     """One decision of the Topology Manager, for a container, or for the whole pod (``container`` is empty).
 
-    ``needs`` are the requested amounts of the resources with hints, and ``indifferent`` the resources that
-    any NUMA node suits. ``unheard`` is the requested memory that no set of NUMA nodes can provide: the memory
-    manager then gives no hint at all, and the decision is made without it. ``masks`` has each single NUMA
-    node, and each set that was hinted or compared, the narrowest first. ``structural`` is the mask that would
-    be chosen without scores.
+    - ``needs`` are the requested amounts of the resources with hints.
+    - ``indifferent`` are the resources that any NUMA node suits.
+    - ``masks`` has each single NUMA node, and each set that was hinted or compared, the narrowest first.
+    - ``structural`` is the mask that would be chosen without scores.
+    - ``unheard`` is the requested memory that no set of NUMA nodes can provide. The memory manager then gives
+      no hint at all, so the decision ignores memory.
     """
 
     container: str
@@ -93,10 +96,13 @@ class Leftover:
 class Explanation:
     """A pod's admission and all that led to it.
 
-    ``policy``, ``scope`` and ``options`` are the Topology Manager's, or numaplace's if it replaces that
-    manager through NRI. ``plugin`` has the options for GetPreferredAllocation, or is ``None`` if numaplace
-    does not choose devices. ``leftovers`` belong to the pods that were already running. ``cause`` has a
-    rejection only if the simulated kubelet gave the same reason.
+    - ``policy``, ``scope`` and ``options`` are the Topology Manager's settings, or numaplace's if it replaces
+      that manager through NRI.
+    - ``plugin`` has the options for GetPreferredAllocation, or is ``None`` if numaplace does not choose
+      devices.
+    - ``leftovers`` belong to the pods that were already running.
+    - ``cause`` is the result of ``explain_pod``. It predicts a rejection only if the simulated kubelet
+      rejected the pod for the same reason.
     """
 
     created: Created

@@ -138,7 +138,10 @@ class SimulatedNode:
         return PodUse(*(pod.key if pod else ("", uid)), tuple(containers))
 
     def view(self) -> NodeView:
-        """Return a view, without a policy, of all allocations, including finished init containers'."""
+        """Return a view of all allocations, including those of finished init containers.
+
+        The view has no Topology Manager policy.
+        """
         pods = []
         for uid in sorted(self.kubelet.devices.active):
             pod = self.kubelet.pods.get(uid)
@@ -174,7 +177,7 @@ class SimulatedNode:
         self._publish(change.resource)
 
     def publish(self, withheld: Withheld) -> None:
-        """Publish the free devices on these NUMA nodes without topology, all others with theirs."""
+        """Publish the free devices on the withheld NUMA nodes without topology, and all others with it."""
         concerned = self.withheld.keys() | withheld.keys()
         self.withheld = withheld
         for resource in concerned - {MARKER}:

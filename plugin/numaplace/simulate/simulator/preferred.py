@@ -34,9 +34,10 @@ _T = TypeVar("_T")
 
 
 class PreferredPlugin:
-    """Chooses the devices of all resources except the ``foreign`` ones. The number ``step`` is its clock.
+    """Chooses the devices of all resources except the ``foreign`` ones, which numaplace does not serve.
 
-    ``settings.follow_cpus`` is for Topology Manager policy ``none`` only.
+    ``step`` is the number of the scenario's current step, and serves as the clock. The caller sets
+    ``settings.follow_cpus`` only under the Topology Manager policy ``none``.
     """
 
     def __init__(
@@ -100,7 +101,10 @@ class PreferredPlugin:
         return decided.placement.ids
 
     def _learn_bridges(self, node: SimulatedNode, name: ResourceName, resource: Resource) -> None:
-        """Learn from the vendor plugin's preferences which GPUs are bridged, as the daemon does early on."""
+        """Learn from the vendor plugin's preferences which GPUs an NVLink bridge connects.
+
+        The daemon does the same early on, in the background.
+        """
         for gpus in unknown_gpus(
             resource, node.hardware(name).values(), known=node.located[name].bridges.known
         ):
@@ -112,7 +116,10 @@ class PreferredPlugin:
             }
 
     def _with_vendors(self, steps: Generator[PreferredCall, Any, _T]) -> _T:
-        """Make the calls that the steps yield, and return their result. ``None`` is no preference."""
+        """Make each call to a vendor plugin that ``steps`` yields, and return the generator's result.
+
+        If a resource's plugin has no preference, the generator is sent ``None``.
+        """
         try:
             call = next(steps)
             while True:
@@ -148,7 +155,10 @@ class PreferredPlugin:
         return cpus_ahead(node.cpu_policy, node.cpu.state, pod, container.name, topology=node.topology)
 
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
-        """Count by NUMA node the CPUs that the pod can get; empty unless they follow its devices."""
+        """Return how many CPUs the pod can get on each NUMA node.
+
+        The result is empty unless numaplace places the pod's CPUs according to its devices.
+        """
         del pod
         return {}
 

@@ -18,7 +18,10 @@ def replayed(scenario: Scenario) -> Scenario:
 
 
 def _as_created(running: Running) -> Pod:
-    """Return the pod; if it holds CPUs or memory it is Guaranteed, even if its spec is not known."""
+    """Return the pod to create for a running pod.
+
+    A pod that holds exclusive CPUs or pinned memory is made Guaranteed, even if its spec is not known.
+    """
     if running.pod.qos is not QosClass.GUARANTEED and any(held.cpus or held.memory for held in running.held):
         return replace(running.pod, containers=tuple(map(as_guaranteed, running.pod.containers)))
     return running.pod

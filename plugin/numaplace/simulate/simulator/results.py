@@ -64,8 +64,8 @@ class ContainerResult:
     def numa_nodes(self) -> tuple[int, ...]:
         """The NUMA nodes of its CPUs, memory and devices, which may differ from its ``affinity``.
 
-        A device with several NUMA nodes counts only for those that the container uses anyway, if there are
-        any.
+        If a device has several NUMA nodes, and the container uses some of them anyway, only those count.
+        Otherwise all of the device's NUMA nodes count.
         """
         each = [nodes for held in self.devices.values() for nodes in held.nodes_of_each]
         touched = {*self.cpu_nodes, *(nodes[0] for nodes in each if len(nodes) == 1)}
@@ -80,9 +80,9 @@ class ContainerResult:
 class Steered:
     """The steering decision that was published before one decision of the Topology Manager.
 
-    That decision is for ``container``, or for the whole pod if ``container`` is empty. ``resources`` are the
-    requested resources. ``stock`` is the result with true topology, or ``None`` if steering hides no topology
-    of these resources.
+    The Topology Manager's decision is for ``container``, or for the whole pod if ``container`` is empty.
+    ``resources`` are the requested resources. ``stock`` is the result that the kubelet would reach without
+    steering, or ``None`` if steering hides no topology of these resources.
     """
 
     container: str

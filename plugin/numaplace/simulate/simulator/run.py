@@ -61,10 +61,11 @@ class Run:
 class Simulator:
     """A node and its pods. Not for use by several threads.
 
-    ``observe`` is called with the node's allocations whenever the Topology Manager is about to decide.
-    ``seed`` makes the kubelet's order of devices random. numaplace does not choose the devices of ``foreign``
-    resources, whatever the enforcement. ``vendors`` replace the models of the vendors' plugins, and
-    ``answer`` replaces GetPreferredAllocation wherever numaplace does not respond to it.
+    - ``observe`` is called with the node's allocations whenever the Topology Manager is about to decide.
+    - ``seed`` makes the kubelet's order of devices random.
+    - ``answer`` responds to each GetPreferredAllocation call that numaplace does not respond to.
+    - ``vendors`` replace the models of the vendors' plugins.
+    - ``foreign`` are the resources whose devices numaplace does not choose, whatever the enforcement.
     """
 
     def __init__(
@@ -264,7 +265,7 @@ def _decided(result: ContainerResult, decision: Decision, everywhere: int) -> Co
 
 
 def _placed(result: ContainerResult) -> ContainerResult:
-    """Add the plugin's decision for the first resource for which it had a choice to the result."""
+    """Return the result with the details of the plugin's first placement that involved a choice."""
     for placement in result.placements.values():
         choice = placement.choice
         if choice.rule is not None:
@@ -292,8 +293,8 @@ def simulate(
     simulator = Simulator(scenario, seed=seed, answer=answer, foreign=foreign)
     results = []
     for number, step in enumerate(scenario.steps):
-        # numaplace's devices can follow foreign ones only if the kubelet allocates those first. Alternate the
-        # order of resources, so that this holds for half of the pods.
+        # numaplace can place its devices beside those of a foreign resource only if the kubelet allocates the
+        # foreign resource first. Alternate the order of resources, so that this holds for half of the pods.
         simulator.node.kubelet.devices.backwards = bool(foreign) and number % 2 == 1
         results.append(simulator.play(step, number=number))
         if progress is not None:

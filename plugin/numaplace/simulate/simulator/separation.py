@@ -21,7 +21,10 @@ BASELINE_RUNS = 10
 
 
 def separation_notes(scenario: Scenario, separated: float, *, seed: int) -> Iterator[str]:
-    """Yield a note if the scenario separates more pods (``separated``) than the kubelet alone does."""
+    """Yield a note if the scenario separates more pods than the kubelet alone does.
+
+    ``separated`` is the scenario's number of pods whose containers are on different NUMA nodes.
+    """
     if not separated or scenario.enforcement is Enforcement.OFF:
         return
     runs = BASELINE_RUNS if scenario.kubelet.policy is PolicyName.NONE else 1
@@ -33,7 +36,7 @@ def separation_notes(scenario: Scenario, separated: float, *, seed: int) -> Iter
 def compared_separation_notes(scenario: Scenario, found: Sequence[Compared]) -> Iterator[str]:
     """Yield one note for each remedy, about the first compared setting that needs it.
 
-    If the scenario has a strategy, the settings with another are ignored.
+    If the scenario has a strategy, the settings with a different strategy are ignored.
     """
     separated = {one.setting: one.separated for one in found}
     alone = separated[Setting(Enforcement.OFF)]
@@ -55,7 +58,11 @@ def _note(subject: str, separated: float, *, alone: float, remedy: str) -> str:
 
 
 def _remedy(scenario: Scenario) -> str:
-    """Return how to align whole pods; empty if that is done already, and only their size separates them."""
+    """Return advice on how to align whole pods.
+
+    It is empty if the scope is ``pod`` already. Containers are then separated only because the pod is too
+    large for one NUMA node.
+    """
     if scenario.enforcement is Enforcement.NRI:
         return "" if scenario.placement.scope is Scope.POD else "set placement.scope: pod"
     if scenario.kubelet.policy is PolicyName.NONE:

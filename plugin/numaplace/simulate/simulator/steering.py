@@ -1,12 +1,15 @@
 """Steering in the simulator: publishes device topology before each admission, as the daemon does.
 
-The daemon's own functions build the kubelet's model from its settings, and the state from a simulated
-PodResources List and the pods' specs. So the simulator knows no more than the daemon would. The topology is
-renewed before each container under scope ``container``, and before each pod under scope ``pod``. Without the
-binding gate, steering assumes the declared requests, or else those of the pods admitted so far.
-``core.steering`` defines the terms.
+The simulator uses the daemon's own functions. They build the model of the kubelet from its settings, and the
+node's state from a simulated PodResources List and the pods' specs. So the simulator knows no more than the
+daemon would.
 
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+The topology is published again before each container under scope ``container``, and before each pod under
+scope ``pod``. Without the binding gate, steering does not know the next pod. It then assumes the declared
+requests, or else those of the pods admitted so far. ``core.steering`` defines the terms.
+
+The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
+NUMA node.
 """
 
 from __future__ import annotations
@@ -67,7 +70,10 @@ def _version_of(scenario: Scenario) -> str:
 
 
 class Publisher(ABC):
-    """Publishes before each decision of the Topology Manager. ``steered`` has the current pod's decisions."""
+    """Publishes device topology before each decision of the Topology Manager.
+
+    ``steered`` has the steering decisions for the pod under admission.
+    """
 
     _EXTRA_RESOURCES: frozenset[ResourceName] = frozenset()
 
@@ -87,7 +93,7 @@ class Publisher(ABC):
         self._publish(pod, pod.in_order[0] if self._known.scope is Scope.CONTAINER else None)
 
     def allocated(self, pod: Pod, container: Container) -> None:
-        """Publish before the next container is considered, if there is one with a decision of its own."""
+        """Publish the topology for the pod's next container, if the scope gives it a decision of its own."""
         following = pod.in_order[pod.in_order.index(container) + 1 :]
         if following and self._known.scope is Scope.CONTAINER:
             self._publish(pod, following[0])

@@ -30,7 +30,7 @@ def invalid(where: str, value: str, *, expected: str) -> TopologyError:
 class PciDevice:
     """A GPU or NIC. ``numa`` is ``None``, and ``vendor`` is empty, if the file does not state them.
 
-    ``rdma`` is false for a NIC that has no RDMA device. Only lstopo lists such NICs beside the others.
+    ``rdma`` is false for a NIC that has no RDMA device. Such NICs appear only in the files of lstopo.
     """
 
     kind: DeviceKind

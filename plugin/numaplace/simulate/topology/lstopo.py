@@ -1,7 +1,8 @@
 """Reads hwloc's XML, as ``lstopo --of xml`` writes it in versions 1 to 3.
 
-It is a tree of ``object`` elements. Those with CPUs have the masks ``cpuset`` and ``nodeset``. A PCI host
-bridge is a child of the object that it is local to, and has its bridges and devices below it, as in sysfs.
+The file is a tree of ``object`` elements. Objects with CPUs have the masks ``cpuset`` and ``nodeset``. A PCI
+host bridge is a child of the object that it is local to, and has its bridges and devices below it, as in
+sysfs.
 """
 
 from __future__ import annotations
@@ -34,7 +35,10 @@ _OPENFABRICS_TYPE, _OPENFABRICS_BIT = 3, 1 << 5
 """The ``osdev_type`` of an RDMA device: a number until version 2, and one bit of a mask from version 3."""
 _MAX_BASE_PAGE_BYTES = 64 << 10
 _TWO_LANES = "3.9"
-"""The start of the link speed, in GB/s, of two PCIe 4 lanes. The file has no number of lanes."""
+"""The first characters of the link speed, in GB/s, of two PCIe 4 lanes.
+
+The file does not state the number of lanes, so it is inferred from the speed.
+"""
 
 
 def read_lstopo(topology: Element, *, source: str) -> Hardware:
@@ -77,8 +81,9 @@ class _Reader:
     def _numa_nodes(self) -> Iterator[NumaNode]:
         """Yield the NUMA nodes by id.
 
-        hwloc gives a node of HBM, CXL or GPU memory the CPUs that are near it. Linux has each CPU on one
-        node only, and numbers the nodes with CPUs first.
+        For a NUMA node that has only HBM, CXL or GPU memory, hwloc lists the CPUs that are near it. Linux has
+        each CPU on one node only, and gives the nodes with CPUs the lowest ids. So each CPU is assigned to
+        the first node that lists it.
         """
         # Version 1 has no NUMANode on a machine with only one.
         elements = self._objects("NUMANode") or self._objects("Machine")
@@ -127,7 +132,10 @@ class _Reader:
         return list(map(int, words))
 
     def _devices(self, parent: Element, above: PciPath, *, local: frozenset[int]) -> Iterator[PciDevice]:
-        """Yield the GPUs and NICs below an object, whose PCI path is ``above`` and NUMA nodes ``local``."""
+        """Yield the GPUs and NICs below ``parent``.
+
+        ``above`` is the parent's PCI path, and ``local`` has the NUMA nodes that are local to it.
+        """
         if "nodeset" in parent.attrib:
             nodes = attribute(parent, "nodeset", MASK, source=self._source)
             local &= nodes

@@ -1,7 +1,7 @@
 """Reads NCCL's XML: a provider's ``NCCL_TOPO_FILE``, or the output of ``NCCL_TOPO_DUMP_FILE``.
 
-Devices get the same PCI paths that the daemon gives them in a virtual machine that hides the PCI tree, if
-this file is its ``host.topologyFile``.
+In a virtual machine that hides the PCI tree, the daemon reads such a file as its ``host.topologyFile``. This
+module gives the devices the same PCI paths as the daemon does.
 """
 
 from __future__ import annotations

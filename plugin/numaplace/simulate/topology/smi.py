@@ -1,9 +1,12 @@
-"""Builds a machine that has the levels of nvidia-smi's matrix.
+"""Builds a machine from the matrix that ``nvidia-smi topo -m`` prints.
 
-The matrix has no PCI tree, but its levels nest. An *island* of a level is a set of devices that are connected
-by that level or nearer ones. Each island of PIX becomes a switch, of PXB a root port, and of PHB a host
-bridge. For example, if GPU0 and GPU1 are both PIX to NIC0, all three share a switch, although the cell of the
-two GPUs only says ``NV12``.
+The matrix has no PCI tree. Instead, each cell has the *level* at which two devices are connected, such as
+PIX, PXB or PHB. The levels nest, so a tree can be derived from them. An *island* of a level is a set of
+devices that are connected by that level or nearer ones. Each PIX island becomes a switch, each PXB island a
+root port, and each PHB island a host bridge.
+
+For example, if GPU0 and GPU1 are both PIX to NIC0, all three share a switch, although the cell of the two
+GPUs only says ``NV12``.
 """
 
 from __future__ import annotations
@@ -62,7 +65,10 @@ def _islands(rows: Sequence[Row], level: Level) -> dict[str, int]:
 
 
 def _gpu_nodes(rows: Sequence[Row]) -> dict[str, int]:
-    """Return each GPU's NUMA node: the stated one, else that of a GPU beside it, else a new one."""
+    """Return each GPU's NUMA node.
+
+    If the matrix states none for a GPU, it gets the NUMA node of a GPU beside it, or else an unused id.
+    """
     gpus = [row for row in rows if row.is_gpu]
     island = _islands(rows, Level.NODE)
     apart = {
@@ -80,7 +86,8 @@ def _gpu_nodes(rows: Sequence[Row]) -> dict[str, int]:
         # Without any affinity, GPUs are together unless a SYS separates their islands.
         return not (gpu.cpus or other.cpus) and (island[gpu.name], island[other.name]) not in apart
 
-    # On Grace, the NUMA nodes of the GPUs' memory follow that of the CPUs: 0,2-17.
+    # On NVIDIA Grace, a GPU has several NUMA nodes, such as 0,2-17. The lowest is that of the CPUs, and the
+    # others belong to the GPUs' memory.
     node_of = {gpu.name: min(gpu.nodes) for gpu in gpus if gpu.nodes}
     for gpu in gpus:
         if gpu.name not in node_of:

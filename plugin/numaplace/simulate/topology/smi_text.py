@@ -43,9 +43,9 @@ _COMPLETE = "paste the whole output of nvidia-smi topo -m, without wrapped lines
 class Row:
     """One device's row of the matrix.
 
-    ``levels`` lacks the GPUs to which it has ``nvlinks``, because such a cell shows the link instead of the
-    PCI level. ``cpus`` and ``nodes`` are a GPU's affinities; they are empty if unknown. ``is_shortened`` is
-    true if the CPU list was probably cut.
+    ``levels`` has the PCI level to each other device. It omits the GPUs in ``nvlinks``, because their cells
+    show the NVLink instead of the level. ``cpus`` and ``nodes`` are a GPU's affinities; they are empty if
+    unknown. ``is_shortened`` is true if the CPU list was probably cut.
     """
 
     name: str
@@ -135,9 +135,10 @@ def _row(line: Line, names: Sequence[str], *, columns: Sequence[str], ends_text:
 
 
 def _by_column(cells: Sequence[str], columns: Sequence[str]) -> dict[str, str]:
-    """Return the cells after the levels.
+    """Return a row's affinity cells by column.
 
-    In a container without any of a GPU's CPUs, the first cell is blank: ``1 N/A`` then names NUMA node 1.
+    If nvidia-smi runs in a container that has none of a GPU's CPUs, the cell of the CPU affinity is blank.
+    The remaining cells then belong to the last columns, so ``1 N/A`` names NUMA node 1.
     """
     if cells and len(cells) < len(columns) and cells[0].isdecimal():
         columns = columns[-len(cells) :]

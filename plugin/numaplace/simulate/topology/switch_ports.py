@@ -1,9 +1,9 @@
 """Leaves out the ports that manage NVSwitches.
 
-The daemon recognises them by their Vital Product Data (``adapters.host.switch_ports``), which a topology file
-lacks. So a port counts only if it has two properties, both as in the ``lstopo`` of AWS's p6-b200. It has the
-PCI ids of that board's ConnectX-7. And its PCIe link has only two lanes, whereas a ConnectX-7 for a network
-has eight or more.
+The daemon recognises these ports by their Vital Product Data (``adapters.host.switch_ports``), which a
+topology file lacks. This module instead requires two properties, which the ports have in the ``lstopo``
+output of AWS's p6-b200. First, the port has the PCI ids of that board's ConnectX-7. Second, its PCIe link has
+only two lanes, whereas a ConnectX-7 for a network has eight or more.
 """
 
 from __future__ import annotations
@@ -18,7 +18,10 @@ _PCI_IDS = ("15b3", "1021", "15b3", "0087")
 
 
 def manages_switches(pci_ids: Sequence[str], *, has_two_lanes: bool) -> bool:
-    """Return whether a port manages NVSwitches. ``pci_ids`` are vendor, device, and the subsystem's two."""
+    """Return whether a port manages NVSwitches.
+
+    ``pci_ids`` are the ids of the vendor, the device, the subsystem's vendor and the subsystem's device.
+    """
     return tuple(pci_ids) == _PCI_IDS and has_two_lanes
 
 

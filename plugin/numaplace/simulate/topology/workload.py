@@ -1,7 +1,8 @@
-"""Resources and typical pods for a machine. A topology file has neither.
+"""Invents resource names and typical pods for a machine, because a topology file has neither.
 
-On a machine with GPUs, pods with one GPU arrive first, and then one pod takes all that are left. A vendor's
-plugin places each pod well by itself, so this shows whether the small pods leave a good set for a large one.
+On a machine with GPUs, pods with one GPU arrive first, and then one pod takes all GPUs that are left. A
+vendor's plugin chooses good GPUs for each single pod. So this workload tests something else: whether the
+small pods leave a good set of GPUs for a large pod.
 """
 
 from __future__ import annotations
@@ -69,7 +70,8 @@ def _gpu_workload(hardware: Hardware) -> TypicalWorkload:
     sizes = {f"infer-{number}": 1 for number in range(len(gpus) - last)} | {"train": last}
     pods = {}
     for name, size in sizes.items():
-        # A pod gets its GPUs' share of the NICs. Where NICs are scarce, training needs one most.
+        # A pod gets NICs in proportion to its GPUs. If NICs are scarce, the training pod still gets one,
+        # because it needs a NIC most.
         share = min(size * len(nics) // len(gpus), size * min(map(len, nearest)))
         if nics and name == "train":
             share = max(share, 1)
@@ -131,8 +133,8 @@ def _nearest(gpu: PciDevice, nics: Sequence[PciDevice]) -> set[PciDevice]:
 def _share_of_each(nodes: Sequence[NumaNode], users: Sequence[int | None]) -> tuple[int, int]:
     """Return CPUs and bytes for each GPU or pod, such that together they fill at most half of a NUMA node.
 
-    ``users`` has the NUMA node of each GPU or pod, or ``None`` if it may be on any. With that much to spare,
-    only devices decide the result.
+    ``users`` has the NUMA node of each GPU or pod, or ``None`` if it may be on any. Half of the CPUs and
+    memory stay free, so that only the devices decide the result.
     """
     counts = Counter(users)
     cpus, sizes = [], []

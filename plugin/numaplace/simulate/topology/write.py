@@ -80,7 +80,10 @@ def _steps(pods: Mapping[str, Mapping[str, Any]]) -> list[dict[str, Any]]:
 
 
 def _with_cpus(hardware: Hardware) -> Hardware:
-    """Give CPUs to each NUMA node without its own. Some providers' files repeat one mask for all nodes."""
+    """Give assumed CPUs to each NUMA node that has no CPUs of its own.
+
+    Some providers' files repeat the same CPU mask for all NUMA nodes.
+    """
     unused = (cpu for cpu in count() if not any(cpu in node.cpus for node in hardware.nodes))
     size = max(len(node.cpus) for node in hardware.nodes) or _ASSUMED_CPUS
     taken: set[int] = set()
@@ -144,7 +147,10 @@ def _devices(workload: TypicalWorkload) -> Iterator[dict[str, Any]]:
 
 
 def _links(hardware: Hardware, workload: TypicalWorkload) -> Iterator[dict[str, Any]]:
-    """Yield groups of GPUs with equal links between all pairs: one for an NVSwitch, one for each bridge."""
+    """Yield an entry of ``links`` for each group of GPUs whose pairs all have the same number of links.
+
+    GPUs behind an NVSwitch form one group. GPUs with NVLink bridges form one group for each bridge.
+    """
     left = dict(hardware.links)
     for resource, devices in workload.resources.items():
         gpus = [device.id for device in devices if device.kind is DeviceKind.GPU]
