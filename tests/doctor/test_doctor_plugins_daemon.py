@@ -344,6 +344,13 @@ def test_a_malformed_metric_line_loses_only_itself(line: str) -> None:
     assert [sample.labels for sample in found.values("numaplace_build_info")] == [{"version": version}]
 
 
+def test_the_daemons_open_files_survive_the_parser() -> None:
+    text = Metrics(version="1", clock=lambda: 0.0).render()[0].decode()
+    found = DaemonFact("http://x", samples=tuple(parse_samples(text)))
+    (opened,), (allowed,) = found.values("process_open_fds"), found.values("process_max_fds")
+    assert 0 < opened.value < allowed.value
+
+
 async def test_no_inotify_instance_left(running: Patient) -> None:
     def none_left() -> Any:
         raise OSError(24, "Too many open files")

@@ -14,12 +14,12 @@ MAX_LINE_LENGTH = 2048
 
 
 def parse_samples(text: str) -> Iterator[Sample]:
-    """Yield the samples whose names begin with ``numaplace_``.
+    """Yield numaplace's own samples and those of its process.
 
     Each line is parsed separately, so a malformed line is skipped without affecting the others.
     """
     for line in text.split("\n"):
-        if line.startswith("numaplace_") and len(line) <= MAX_LINE_LENGTH:
+        if line.startswith(("numaplace_", "process_")) and len(line) <= MAX_LINE_LENGTH:
             with suppress(ValueError, IndexError, OverflowError):
                 for family in text_string_to_metric_families(line):
                     yield from family.samples
