@@ -29,7 +29,10 @@ class _Seen:
 
 @dataclass(frozen=True, slots=True)
 class PlacedPodsLog:
-    """Reports each pod with devices once, except the pods of the first List, which were placed earlier."""
+    """Reports each pod with devices once.
+
+    The pods of the first List are not reported, because they were placed before the daemon started.
+    """
 
     _seen: Mapping[PodKey, _Seen] | None = field(default=None, repr=False)
 
@@ -44,9 +47,10 @@ class PlacedPodsLog:
     ) -> tuple[PlacedPodsLog, tuple[PodUse, ...]]:
         """Return the next log, and the pods to report now.
 
-        ``complete`` are the pods that have finished admission. A pod is not reported until its spec is
-        ``known``. The ``claiming`` pods have devices through DRA, which can become known after the List that
-        shows the pod.
+        ``complete`` names the pods that have finished admission. ``known`` names the pods whose specs are
+        known; a pod is not reported until it is among them. ``claiming`` names the pods that have devices
+        through DRA. They are reported even if the List shows no devices for them. A pod's claims can become
+        known later than the first List that shows the pod.
         """
         first, before = self._seen is None, self._seen or {}
         seen = {key: before[key] for key in before.keys() & change.entries.keys() - change.pods.changed}

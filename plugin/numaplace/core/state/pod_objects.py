@@ -14,10 +14,12 @@ from numaplace.core.model.podresources import PodUse
 
 @dataclass(frozen=True, slots=True)
 class PodObjects:
-    """The pods of a List, and the objects that are ``gone`` or were ``added`` since the List ``before``.
+    """The pods of a PodResources List, and their differences from the previous List.
 
-    A changed pod is in both, with its old and its new object. ``by_id`` keeps each object alive, so that its
-    id is not reused. A repeated object counts once.
+    ``before`` has the pods of the previous List. ``gone`` has the objects that only the previous List has,
+    and ``added`` those that only this List has. A changed pod therefore has its old object in ``gone`` and
+    its new object in ``added``. ``by_id`` maps ``id(pod)`` to the pod. It keeps each object alive, so that
+    Python cannot reuse the id. An object that appears twice in a List counts once.
     """
 
     pods: tuple[PodUse, ...] = ()

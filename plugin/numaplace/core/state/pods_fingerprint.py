@@ -31,9 +31,9 @@ class FingerprintMethod(StrEnum):
 
 
 def fingerprint(pods: Iterable[PodKey]) -> Generator[None, None, str]:
-    """Return the fingerprint of the pods, in any order.
+    """Return the fingerprint of the pods. The result does not depend on their order.
 
-    It yields after each pod, so that other work can run.
+    This generator yields after each pod, so that other work can run.
     """
     hashes = []
     for pod in pods:
@@ -53,8 +53,10 @@ def _hash(pod: PodKey) -> int:
 class ExclusiveRequests:
     """The requests of a pod that decide whether a scheduler counts it.
 
-    ``in_any_container`` is the result of the older rule. The other fields are the inputs of the newer rule:
-    whether app containers or sidecars request exclusive CPUs or memory, and their extended resources.
+    The module's docstring describes the older and the newer rule. ``in_any_container`` says whether the older
+    rule counts the pod. The other two fields are the inputs of the newer rule, and cover only app containers
+    and sidecars. ``cpus_or_memory`` says whether they request exclusive CPUs or memory, and ``extended``
+    names the extended resources that they request.
     """
 
     in_any_container: bool
@@ -63,11 +65,15 @@ class ExclusiveRequests:
 
 
 UNREADABLE = ExclusiveRequests(in_any_container=True)
-"""For a spec that cannot be read. The two rules disagree about it, so all pods are counted."""
+"""Stands for a pod whose spec cannot be read. The two rules disagree about it, so all pods are counted."""
 
 
 def exclusive_requests(pod: Pod, *, guaranteed: bool | None = None) -> ExclusiveRequests:
-    """Summarise a pod. ``guaranteed`` is the QoS class that the API server reports, if known."""
+    """Return the pod's requests that matter to the two rules.
+
+    ``guaranteed`` says whether the API server reports the QoS class Guaranteed. If it is ``None``, the class
+    is derived from the spec.
+    """
     if guaranteed is None:
         guaranteed = pod.qos is QosClass.GUARANTEED
     long_running = [container for container in pod.in_order if container.kind is not ContainerKind.INIT]

@@ -21,9 +21,13 @@ def released_devices(
 ) -> IdsByResource:
     """Return the checkpoint's devices that belong to no ``active`` pod of the API server.
 
-    The result is empty unless those pods are exactly the ones that the kubelet has ``listed``. ``checkpoint``
-    has the devices by pod UID and container name. A static pod has another UID at the API server, so an entry
-    also counts as in use if any active pod has an init container of that name.
+    ``active`` has the pods that the API server reports as active, and ``listed`` those in the PodResources
+    List. The result is empty unless both name the same pods. ``checkpoint`` has the devices by pod UID and
+    container name.
+
+    The UID of a static pod in the checkpoint differs from its UID at the API server. So a checkpoint entry
+    with an unknown UID still counts as in use if any active pod has an init container with the entry's
+    container name.
     """
     if active.dropped or active.pods.keys() != set(listed):
         return {}

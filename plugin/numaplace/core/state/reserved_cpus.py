@@ -1,12 +1,13 @@
 """Removes the CPUs that PodResources lists for a container although they are not exclusive.
 
-StarlingX's kubelet runs each platform container on the reserved CPUs, and a container that requests isolated
-CPUs on other reserved ones. Its CPU manager records these sets as assignments, so List shows them. They take
-nothing from the pool of exclusive CPUs, and many containers share them. For example, with the reserved CPUs
-0-1, every container of ``kube-system`` is listed with 0-1.
+StarlingX's kubelet runs each platform container on the reserved CPUs. It runs a container that requests
+isolated CPUs on other reserved CPUs. Its CPU manager records these sets as assignments, so the PodResources
+List shows them. They take nothing from the pool of exclusive CPUs, and many containers share them. For
+example, with the reserved CPUs 0-1, every container of ``kube-system`` is listed with 0-1.
 
-Two similar entries contradict the kubelet's configuration, and stay for ``core.prediction.state`` to report:
-CPUs that the machine lacks, and reserved CPUs beside allocatable ones (kubernetes/kubernetes#140495).
+Two similar kinds of entry are left unchanged: a container with CPUs that the machine lacks, and a container
+with both reserved and allocatable CPUs (kubernetes/kubernetes#140495). They contradict the kubelet's
+configuration, and ``core.prediction.state`` reports that.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ def without_reserved_cpus(
     topology: NumaTopology,
     known: Mapping[PodKey, Sequence[PodUse]] | None = None,
 ) -> tuple[PodUse, ...]:
-    """Return a List in which the containers that have only reserved CPUs have none.
+    """Return the pods, with the CPUs removed from each container that has only reserved CPUs.
 
     ``known`` has the previous result. An unchanged pod stays the same object, on which the caches rely.
     """

@@ -16,7 +16,10 @@ from numaplace.core.state.snapshot import Snapshot
 
 
 def are_separated(masks: Iterable[int]) -> bool:
-    """Return whether two containers share no NUMA node. A container with the mask 0 is on none."""
+    """Return whether any two of the containers with these NUMA masks have no NUMA node in common.
+
+    The mask 0 stands for a container without a NUMA node, which is ignored.
+    """
     return any(not one & other for one, other in combinations(set(masks) - {0}, 2))
 
 

@@ -1,7 +1,10 @@
 """The allocation state of one Kubernetes node at one moment, by resource and set of NUMA nodes.
 
-A device is in use if the PodResources List shows it, or if numaplace has *granted* it in an Allocate response
-that no List shows yet. However, it is free if the kubelet is *offering* it in a GetPreferredAllocation call.
+A device is in use if the PodResources List shows it. It is also in use if numaplace has *granted* it, that
+is, returned it in an Allocate response, and no List shows it yet. However, a device is free if the kubelet is
+*offering* it, that is, names it as available in a GetPreferredAllocation call. Init containers are never
+listed (kubernetes/kubernetes#126765), so their devices are known only from grants. Only exclusive CPUs count,
+because the shared pool is not reported (kubernetes/kubernetes#102190).
 
 Init containers are never listed (kubernetes/kubernetes#126765), so their devices are known only from grants.
 Only exclusive CPUs count, because the shared pool is not reported (kubernetes/kubernetes#102190).
@@ -43,10 +46,10 @@ class Snapshot:
     tallies: Mapping[ResourceName, Tally] = field(default_factory=dict)
     """The allocatable and allocated exclusive CPUs, bytes or devices of each resource."""
     device_states: Mapping[ResourceName, ResourceState] = field(default_factory=dict)
-    """The single devices of each device resource."""
+    """The state of the individual devices of each device resource."""
     cpu_masks: Mapping[int, int] = field(default_factory=dict, repr=False)
     memory_groups: frozenset[int] = frozenset()
-    """The masks of several NUMA nodes from which containers have memory.
+    """A mask for each group of two or more NUMA nodes across which a container has memory.
 
     The kubelet uses such a group as a whole or not at all (``calculateHints``).
     """
@@ -167,13 +170,15 @@ def build_snapshot(
 ) -> Snapshot:
     """Build the snapshot of one PodResources List.
 
-    ``devices`` are those of numaplace's own resources, and decide their NUMA nodes and health. Other device
-    resources are read from ``allocatable``. If one of their devices is allocated but not allocatable, it is
-    unhealthy, and counts in no tally. ``granted`` devices are in use, and ``offered`` ones are free,
-    regardless of the List. A device that two pods have counts once.
+    ``devices`` has the devices of the resources that numaplace serves, and is the source of their NUMA nodes
+    and health. The devices of all other resources are read from ``allocatable``. If such a device is
+    allocated but not allocatable, it is unhealthy, and counts in no tally. Regardless of the List, the
+    ``granted`` devices are in use, and the ``offered`` devices are free. A device that two pods have counts
+    once.
 
-    With a ``cache``, only changed objects are read again: pods, ``allocatable``, and each resource's devices.
-    Invalid values raise no error. NUMA nodes that the topology lacks, and empty memory blocks, are ignored.
+    With a ``cache``, a pod, ``allocatable`` or a resource's devices are read again only if the object has
+    changed. Invalid values raise no error. NUMA nodes that the topology lacks, and empty memory blocks, are
+    ignored.
     """
     cache = ContributionCache() if cache is None else cache
     counted = tuple(pods)

@@ -45,9 +45,11 @@ class StabilityLog:
     def may_be_admitting_until(
         self, change: ListChange, *, may_request: Callable[[PodUse], bool]
     ) -> float | None:
-        """Return until when a pod that ``may_request`` more devices may be under admission; else ``None``.
+        """Return the time until which some pod may still be under admission, or ``None`` if no pod may be.
 
-        A vendor plugin may respond slowly, while the kubelet has already chosen the container's NUMA nodes.
+        Only the pods for which ``may_request`` is true count; it says whether a pod may request more devices.
+        The time limit is long because a vendor plugin may respond slowly, and by then the kubelet has already
+        chosen the container's NUMA nodes.
         """
         now = change.taken_at_seconds
         ends = [

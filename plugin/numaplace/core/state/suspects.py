@@ -1,8 +1,9 @@
-"""Narrows down the pod of a *grant*, which is an Allocate response, if no GetPreferredAllocation preceded it.
+"""Narrows down which pod received the devices of an Allocate call that no GetPreferredAllocation preceded.
 
-The first PodResources List after a grant shows its pod, unless that has ended. If the List lacks the granted
-devices, their pod must request more devices than the List shows for it. Each such pod is a *suspect*. If
-there is no suspect, the devices are free.
+A *grant* is the devices of one Allocate response. The first PodResources List after a grant includes the pod
+that received it, unless that pod has ended. If the List includes the pod but not the granted devices, the
+pod's spec must request more devices than the List shows for the pod. Each pod that matches this description
+is a *suspect*. If there is no suspect, the devices are free.
 
 For example, a pod takes all four GPUs of a NUMA node, so the kubelet skips GetPreferredAllocation. If an init
 container has them, the pod is a suspect, and its VFs follow these GPUs. If the pod has been deleted, and all
@@ -20,7 +21,7 @@ from numaplace.core.state.list_change import ListChange
 
 
 def narrowed(ledger: GrantLedger, change: ListChange, specs: Callable[[], Specs]) -> GrantLedger:
-    """Return the ledger with the suspects according to this List.
+    """Return the ledger with the suspects of each unexplained grant updated from this List.
 
     The first List of a restarted kubelet is skipped, because it may not have all pods yet.
     """

@@ -33,9 +33,9 @@ def is_unaccounted(state: NodeState, specs: Specs) -> bool:
 
 
 def _has_all(use: PodUse, spec: Pod, allocatable: Allocatable) -> bool:
-    """Return whether each container has all that it requests.
+    """Return whether the List entry ``use`` shows all resources that each container requests.
 
-    Init containers are not listed, so are skipped.
+    Init containers are skipped, because PodResources does not list them.
     """
     listed = {one.name: one for one in use.containers}
     devices = {block.resource for block in allocatable.devices}

@@ -3,9 +3,10 @@
 They belong to init containers, which are never listed. If no later container reuses such a device, the pod
 keeps it until it terminates (``devicesToReuse``).
 
-The checkpoint may be stale, because the kubelet records a release only with its next change. So a device that
-has disappeared from the List counts as free. That lasts until numaplace allocates it again or, for another
-plugin's device, until the checkpoint is rewritten.
+The checkpoint may be stale, because the kubelet records a release only when it next writes the file. So a
+device that has disappeared from the List counts as free, even if the checkpoint still names it. A device of
+numaplace counts as free until numaplace allocates it again. A device of another plugin counts as free until
+the checkpoint is rewritten.
 """
 
 from __future__ import annotations
@@ -29,10 +30,11 @@ class UnlistedLog:
     def written(
         self, found: IdsByResource | None, *, ours: Collection[ResourceName], since: UnlistedLog
     ) -> UnlistedLog:
-        """Note the devices that were ``found`` in a new checkpoint. numaplace serves the resources ``ours``.
+        """Record the devices that were ``found`` in a newly written checkpoint.
 
-        ``since`` is the log at the time the file was opened. The checkpoint reflects all releases in that
-        log.
+        ``ours`` names the resources that numaplace serves. ``since`` is this log as it was when the
+        checkpoint file was opened. The checkpoint already reflects all releases in ``since``, so these are
+        forgotten for the resources of other plugins.
         """
         if not found and not self._written:
             return self
@@ -64,7 +66,7 @@ class UnlistedLog:
     def held(self, listed: IdsByResource, *, in_flight: IdsByResource) -> IdsByResource:
         """Return the checkpoint's devices that are not released, not ``listed``, and not ``in_flight``.
 
-        The latter are numaplace's own allocations that no List shows yet.
+        ``in_flight`` has the devices that numaplace has allocated and that no List shows yet.
         """
         found = {}
         for resource, ids in self._written.items():

@@ -1,6 +1,7 @@
 """Finds the GPUs and NICs whose position is unknown, so that their placement cannot be judged.
 
-Reports name them, because a count of 0 split containers or far NICs would otherwise look like a good result.
+Reports name these resources. Otherwise a report would count 0 containers that are split across NUMA nodes, or
+0 NICs that are far from their GPU, and that would look like a good result.
 """
 
 from __future__ import annotations
@@ -14,7 +15,10 @@ from numaplace.core.model.topology import NumaTopology
 
 
 def without_numa_node(located: LocatedResources, topology: NumaTopology) -> list[ResourceName]:
-    """Return the resources with GPUs or NICs that lack a NUMA node, and so never make a container split."""
+    """Return the resources that have a GPU or NIC without a NUMA node.
+
+    Such a device never makes a container count as split across NUMA nodes.
+    """
     if len(topology.nodes) < 2:
         return []
     return [

@@ -74,7 +74,7 @@ class Tally:
 
 
 def tally_of(capacity: Mapping[int, int], used: Mapping[int, int]) -> Tally:
-    """Return the tally of these amounts by mask.
+    """Return the tally of ``capacity`` and ``used``, which both map a NUMA mask to an amount.
 
     Units without a NUMA node have the mask 0, and are left out.
     """
@@ -86,12 +86,13 @@ def tally_of(capacity: Mapping[int, int], used: Mapping[int, int]) -> Tally:
 
 
 def node_memory(blocks: Iterable[tuple[int, int]], capacity: Mapping[int, int]) -> dict[int, int]:
-    """Return the allocated bytes by the mask of a single NUMA node, for memory blocks of (mask, bytes).
+    """Return the allocated bytes of each NUMA node, keyed by the mask of that NUMA node.
 
-    PodResources does not say how a block of several NUMA nodes is divided among them. So the blocks of one
-    NUMA node are counted first. Each other block then fills its NUMA nodes in ascending order, as the static
-    memory manager does (``updateMachineState``). Bytes beyond the capacity count on its last NUMA node, so
-    that none are lost. PodResources reports the blocks in no order, so they are sorted by number of NUMA
+    Each of the ``blocks`` is a pair of a NUMA mask and a size in bytes. PodResources does not say how a block
+    that spans several NUMA nodes is divided among them. So the blocks on a single NUMA node are counted
+    first. Each other block then fills its NUMA nodes in ascending order, as the static memory manager does
+    (``updateMachineState``). Bytes that exceed the capacity count on the block's last NUMA node, so that none
+    are lost. PodResources reports the blocks in no particular order, so they are sorted by number of NUMA
     nodes, mask and size.
     """
     used: dict[int, int] = {}

@@ -40,14 +40,19 @@ class AlignmentPolicy:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeView:
-    """Allocatable resources, their holders and the policy, whichever component manages CPUs and memory.
+    """The node's allocatable resources, the pods that hold them, and the alignment policy.
 
-    ``allocatable``, ``devices`` and ``granted`` are the inputs of ``snapshot`` (see ``build_snapshot``).
-    ``policy`` is ``None`` if unknown. ``cpu_policy`` has the cores and options of the CPU manager, if known.
-    ``machine_memory`` is each NUMA node's physical memory in bytes, empty if it was not read. ``nri`` is
-    true if numaplace manages the CPUs. ``kubelet_minor`` is the kubelet's minor version; 0 if it is unknown,
-    and under ``nri``. ``located`` classifies the resources. ``without_plugin`` has the extended resources
-    that are allocatable in the Node's status and have no devices. They belong to no NUMA node.
+    The view has the same form whether the kubelet or numaplace manages CPUs and memory.
+
+    - ``allocatable``, ``devices`` and ``granted`` are the inputs of ``snapshot`` (see ``build_snapshot``).
+    - ``policy`` is ``None`` if the policy is unknown.
+    - ``cpu_policy`` has the cores and options of the CPU manager, if they are known.
+    - ``machine_memory`` has each NUMA node's physical memory in bytes. It is empty if that was not read.
+    - ``nri`` is true if numaplace manages the CPUs.
+    - ``kubelet_minor`` is the kubelet's minor version. It is 0 if the version is unknown or ``nri`` is true.
+    - ``located`` says, for each resource, which kind of device it has and where those devices are.
+    - ``without_plugin`` has the extended resources that are allocatable in the Node's status but have no
+      devices. They belong to no NUMA node.
     """
 
     snapshot: Snapshot
@@ -74,7 +79,10 @@ class NodeView:
         granted: IdsByResource | None = None,
         located: LocatedResources | None = None,
     ) -> NodeView:
-        """Build the view of one PodResources List. Without ``located``, the ``devices`` are classified."""
+        """Build the view of one PodResources List.
+
+        If ``located`` is omitted, it is derived from ``devices``.
+        """
         devices, granted, cache = devices or {}, granted or {}, ContributionCache()
         snapshot = build_snapshot(
             topology=topology,
@@ -157,7 +165,7 @@ class NodeView:
         return replace(self, snapshot=snapshot, devices={**self.devices, **claims.devices})
 
     def with_node_resources(self, allocatable: Amounts) -> NodeView:
-        """Add those of the Node's extended resources of which the kubelet reports no device."""
+        """Add the Node's allocatable extended resources for which the kubelet reports no devices."""
         states = self.snapshot.device_states
         return replace(
             self, without_plugin={name: n for name, n in allocatable.items() if name not in states}
@@ -175,8 +183,8 @@ class NodeView:
             devices=self.devices,
             granted=self.granted,
             taken_at_seconds=self.snapshot.taken_at_seconds,
-            # With no pods, the cache would forget all of them, and would have to read them again in the next
-            # call.
+            # If no pod remains, bypass the cache. It would forget all pods, and would have to read them again
+            # in the next call.
             cache=self._cache if remaining else None,
         )
 

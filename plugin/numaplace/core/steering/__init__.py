@@ -4,7 +4,7 @@ To *withhold* a NUMA node is to publish its free devices without topology. The k
 that NUMA node, and picks another. A *withheld set* names such NUMA nodes for each resource. The *marker* is a
 placeholder device that a pod without real devices requests in order to be steered in the same way.
 
-``turn`` plans for a pod that the binding gate has announced before binding it; the pod's *turn* lasts until
-the kubelet has admitted it. Without the gate, the next pod is unknown, and ``guess`` plans for every request
-that may arrive.
+The module ``turn`` plans for a known pod. The *binding gate*, an admission webhook, announces that pod to the
+daemon before the pod is bound. The pod's *turn* lasts from then until the kubelet has admitted it. Without
+the gate, the next pod is unknown, and the package ``guess`` plans for every request that may arrive.
 """

@@ -28,7 +28,7 @@ def is_aligned(pod: Pod, node: KubeletModel, snapshot: Snapshot) -> bool:
 
 
 def is_admitted(pod: Pod, node: KubeletModel, snapshot: Snapshot) -> bool:
-    """Return whether the pod is listed with all that its app containers and sidecars request."""
+    """Return whether the pod is listed with all resources that its app containers and sidecars request."""
     listed = [use for use in snapshot.pods if use.key == pod.key]
     long_running = (one for one in pod.in_order if one.kind is not ContainerKind.INIT)
     held = Counter(next((request.total for request in seen_requests(listed)), {}))

@@ -64,16 +64,16 @@ NOTHING_TO_DO = frozenset(
         Reason.OFF,
     }
 )
-"""Reasons that are no failure to steer."""
+"""The reasons that do not count as a failure to steer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A decision not to steer ``resources`` (empty: all), which keep their true topology.
+    """A decision not to steer ``resources``, which keep their true topology.
 
-    ``request`` is the request that cannot be steered, and ``other`` is a request that conflicts with it.
-    ``harm`` says how the request would be worse off, ``mask`` names the NUMA nodes concerned, and ``what``
-    adds detail to the text.
+    If ``resources`` is empty, the decision applies to all resources. ``request`` is the request that cannot
+    be steered, and ``other`` is a request that conflicts with it. ``harm`` says how the request would be
+    worse off, ``mask`` names the NUMA nodes concerned, and ``what`` adds detail to the text.
     """
 
     reason: Reason
@@ -103,9 +103,10 @@ class RequestForecast:
 
 @dataclass(frozen=True, slots=True)
 class WithoutSteering:
-    """The NUMA nodes that a steered container would have had otherwise; ``scores`` as in ``RequestForecast``.
+    """The NUMA nodes that a steered container would have had without steering.
 
-    ``strategy`` is set if the binding gate has announced the pod, which may have chosen its own strategy.
+    ``scores`` has the KEP-6007 scores by NUMA mask, as in ``RequestForecast``. ``strategy`` is set if the
+    binding gate has announced the pod, because such a pod may have chosen its own strategy.
     """
 
     mask: int

@@ -30,7 +30,7 @@ class _Change:
 
 @dataclass(slots=True)
 class HiddenDevices:
-    """The devices of one resource whose topology is withheld ``now``, and the latest change."""
+    """Records which devices of one resource are hidden ``now``, and when devices were last newly hidden."""
 
     now: HiddenNodes = field(default_factory=dict)
     _last: _Change = field(default_factory=_Change)
@@ -43,7 +43,11 @@ class HiddenDevices:
         withheld: int,
         now_seconds: float,
     ) -> None:
-        """Record a published list: the devices with true topology, and as published, in the same order."""
+        """Record a published device list.
+
+        ``real`` has the devices with their true topology. ``shown`` has the same devices, in the same order,
+        as they were published.
+        """
         before, self.now = self.now, _hidden(real, shown) if withheld else {}
         newly = union_of(mask_of(self.now[one]) for one in self.now.keys() - before.keys())
         if newly:

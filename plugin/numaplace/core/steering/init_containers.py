@@ -1,10 +1,10 @@
 """Finds an init container that decides the NUMA node of its pod, and that steering cannot reach.
 
-Under the scope ``container``, the Topology Manager places each init container by itself. A later container
-must then be where it can reuse that container's exclusive CPUs and devices (``generateCPUTopologyHints``,
+Under the scope ``container``, the Topology Manager places each init container separately. A later container
+must then be where it can reuse the init container's exclusive CPUs and devices (``generateCPUTopologyHints``,
 ``generateDeviceTopologyHints``). Ordinary init containers are not given the marker, the placeholder device
-that makes a container steerable. So the kubelet puts them on the lowest NUMA node with room, and the later
-container follows.
+that makes a container steerable. So the kubelet puts an init container on the lowest NUMA node with room, and
+the later container follows.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ from numaplace.core.prediction.model import KubeletModel
 def deciding_init_container(
     node: KubeletModel, pod: Pod, *, devices: Collection[ResourceName]
 ) -> Container | None:
-    """Return the first such container. ``devices`` are the device resources that have NUMA nodes."""
+    """Return the pod's first init container that decides its NUMA node and cannot be steered.
+
+    ``devices`` names the device resources that have NUMA nodes.
+    """
     if node.scope is Scope.POD:
         return None
     reusable = {*devices, CPU} if isinstance(node.cpu, StaticCpuPolicy) else set(devices)

@@ -35,10 +35,12 @@ def known_state(
 ) -> ManagersState | StateUnknown:
     """Return the managers' state, or why it is unknown.
 
-    ``unlisted`` are devices that the kubelet may have allocated and does not list. ``admitting`` are the pods
-    that may still be under admission, so that their List entries are incomplete. The kubelet has started
-    before the Unix time ``started_seconds``. It may have admitted older pods a second time, and then keeps
-    the memory of their finished init containers.
+    ``unlisted`` has the devices that the kubelet may have allocated but does not list. ``admitting`` names
+    the pods that may still be under admission, so that their List entries are incomplete.
+
+    ``started_seconds`` is a Unix time by which the kubelet had started. A pod that was created before that
+    time may have been admitted a second time, after a kubelet restart. In that case the kubelet keeps the
+    memory of the pod's finished init containers allocated.
     """
     if snapshot is None or node.cpu is None or node.memory is None:
         return NOT_KNOWN
@@ -74,7 +76,11 @@ def unlisted_in(snapshot: Snapshot, unlisted: IdsByResource) -> StateUnknown | N
 
 
 def _located(snapshot: Snapshot, resource: ResourceName, ids: Ids, *, more: int) -> Iterator[Unseen]:
-    """Yield the init containers' devices by their ids, and ``more`` whose ids are not known yet."""
+    """Yield the devices that init containers hold, counted by NUMA mask.
+
+    ``ids`` are the devices that are known. Up to ``more`` further devices, whose ids are not known yet, may
+    be on any NUMA node.
+    """
     known = snapshot.device_states[resource]
     for mask, count in Counter(known.table.healthy.get(one, 0) for one in ids - known.in_use).items():
         yield Unseen(resource, mask, count, count)

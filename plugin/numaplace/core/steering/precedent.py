@@ -4,10 +4,11 @@ PodResources never shows whether an init container has kept a CPU (``core.predic
 doubt lasts as long as its pod runs. Under the scope ``container``, it can decide the next pod's admission.
 
 For example, seven pods run on a NUMA node with 31 CPUs. Each has an app container with four CPUs, and an init
-container with one. So between none and three CPUs are free there. If one is free, the eighth pod's init
-container takes it, its app container must follow, and the kubelet rejects the pod. If none is free, both
-containers go to the next NUMA node. The gate has to allow such a pod. But a Deployment replaces a rejected
-pod at once, so the gate would allow several pods each second, and all would fail.
+container with one CPU. So between zero and three CPUs are free there. If a CPU is free, the eighth pod's init
+container takes it, its app container must follow, and the kubelet rejects the pod. If no CPU is free, both
+containers go to the next NUMA node. The binding gate, the webhook that allows or denies a pod's binding, has
+to allow such a pod. But a Deployment replaces a rejected pod at once, so the gate would allow several pods
+each second, and all would fail.
 
 A *precedent* is a pod that was allowed in such doubt, and that the kubelet has rejected. The kubelet gives
 equal pods the same result in the same state, so further pods with the same requests (``same_shape``) are
@@ -45,11 +46,13 @@ class Precedent:
     until_seconds: float
 
     def cause_for(self, pod: Pod, turn: Turn, state: ManagersState, *, now_seconds: float) -> str:
-        """Return why a pod would be rejected too; empty if it may fit. ``turn`` is its plan for ``state``.
+        """Return why the kubelet would reject this pod too, or an empty string if the pod may fit.
 
-        The model may reject the pod even when init containers hold as little as possible. The precedent has
-        confirmed that prediction, so it applies although other pods come and go. Otherwise the precedent is
-        evidence only for an unchanged state: after a change, one further pod has to try.
+        ``turn`` is the pod's plan for ``state``. The model may predict a rejection even on the assumption
+        that init containers hold as little as possible. The precedent has confirmed that prediction, so the
+        pod is denied even if other pods have come or gone since. In all other cases, the precedent applies
+        only while the state is unchanged. After a change, one further pod is allowed, to find out whether it
+        fits.
         """
         if turn.is_certain or now_seconds >= self.until_seconds or not same_shape(pod, self.pod):
             return ""

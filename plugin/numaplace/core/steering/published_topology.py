@@ -34,9 +34,10 @@ def published_nodes(device: Device, *, in_use: bool, withheld: int) -> tuple[int
     """Return the NUMA nodes that a device is published with.
 
     A device loses all its NUMA nodes if any of them is withheld, because the kubelet would still derive a
-    hint from the remaining one. Unhealthy devices keep their NUMA nodes, since they count towards the number
-    of NUMA nodes that the kubelet prefers. So do the devices ``in_use``. With the binding gate, the caller
-    passes only those devices in use whose NUMA nodes the kubelet has not recorded yet.
+    hint from a remaining NUMA node. Unhealthy devices keep their NUMA nodes, since they count towards the
+    number of NUMA nodes that the kubelet prefers. Devices that are ``in_use`` keep their NUMA nodes as well.
+    With the binding gate, the caller sets ``in_use`` only for an allocated device whose NUMA nodes the
+    kubelet has not recorded yet.
     """
     if in_use or not device.healthy or not withheld & device.mask:
         return device.nodes
@@ -60,13 +61,15 @@ def marker_nodes(withheld: int, topology: NumaTopology) -> tuple[int, ...]:
 
 
 def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, *, wanted: int) -> int:
-    """Return the NUMA nodes to withhold from the marker so that it does not stall the kubelet; 0 if none do.
+    """Return the NUMA nodes to withhold from the marker, so that its hints do not stall the kubelet.
 
     Unless its policy is ``single-numa-node``, the kubelet visits every combination of all resources' hints
-    (``HintMerger.Merge``). The marker has a hint for each subset of its NUMA nodes. Before 1.36, it has one
-    for each subset of the machine's NUMA nodes that includes any of the marker's. If ``withheld`` leaves too
-    many hints, all NUMA nodes but the ``wanted`` one are withheld. That is the last resort, because an
-    unexpected pod would then have no other NUMA node to go to.
+    (``HintMerger.Merge``). The marker has a hint for each subset of its NUMA nodes. Before Kubernetes 1.36,
+    it has a hint for each subset of the machine's NUMA nodes that includes any NUMA node of the marker.
+
+    The result is ``withheld`` if that leaves few enough hints. Otherwise all NUMA nodes except ``wanted`` are
+    withheld. That is the last resort, because an unexpected pod would then have no other NUMA node to go to.
+    If even that leaves too many hints, the result is 0.
     """
     if node.policy is PolicyName.SINGLE_NUMA_NODE:
         return withheld
@@ -91,7 +94,7 @@ def with_marker(hints: ProvidersHints, withheld: Withheld, topology: NumaTopolog
 
 
 def is_mixed(available: Ids, must_include: Collection[DeviceId], *, hidden: HiddenNodes) -> bool:
-    """Return whether the offer has devices both with and without topology, apart from the required ones."""
+    """Return whether some available devices are hidden while others, beyond ``must_include``, are not."""
     return not available.isdisjoint(hidden) and not available.difference(hidden).issubset(must_include)
 
 
@@ -117,7 +120,10 @@ def considered_by_kubelet(
 
 
 def is_reported(resource: ResourceName, devices: Iterable[Device], allocatable: Allocatable) -> bool:
-    """Return whether the kubelet has the devices with these NUMA nodes. It reports no unhealthy ones."""
+    """Return whether the kubelet reports these devices with the same NUMA nodes as they have here.
+
+    Only healthy devices are compared, because the kubelet does not report unhealthy devices.
+    """
     reported: dict[DeviceId, set[int]] = {}
     for block in allocatable.devices:
         if block.resource == resource:

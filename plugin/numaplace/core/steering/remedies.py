@@ -1,8 +1,8 @@
 """Says for each reason of not steering whether an operator has to act, and how.
 
-``doctor`` warns of exactly the reasons that have a remedy here, and ``nodes`` and ``assess`` report the same
-ones. A reason can hold for the whole node, or for a single pod that the binding gate has announced. Some
-reasons have a remedy for each case.
+``doctor`` warns of exactly the reasons that have a remedy here, and the commands ``nodes`` and ``assess``
+report the same reasons. A reason can hold for the whole node, or for a single pod that the binding gate has
+announced. Some reasons have a remedy for each case.
 
 A pod's *turn* lasts from the daemon's response to the binding gate until the pod's admission.
 """
@@ -21,10 +21,11 @@ from numaplace.core.steering.turn import MAX_CONTAINERS
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """Both fields are imperative clauses, or empty if nothing has to be done.
+    """What an operator should do about a reason. Each field is an imperative clause, or empty for no action.
 
-    ``for_node`` is reported for as long as the reason holds for the node. ``for_pod`` is reported for as long
-    as a pod runs that was not steered for this reason, because its replacement would not be steered either.
+    ``for_node`` is reported for as long as the reason holds for the node. ``for_pod`` applies to a pod that
+    was not steered for this reason. It is reported for as long as that pod runs, because its replacement
+    would not be steered either.
     """
 
     for_node: str = ""
@@ -93,7 +94,7 @@ REMEDIES: Mapping[Reason, Remedy] = {
         for_node="name in steering.requests only requests that occur; or set steering.mode: always, if "
         "spreading or packing matters more than room for large requests"
     ),
-    # These hold for the node without the gate, and for one pod with it.
+    # Without the gate, these reasons hold for the whole node. With the gate, they hold for a single pod.
     Reason.NOTHING_STEERABLE: Remedy(
         for_node="add to steering.requests the requests of this node's pods for numaplace's resources",
         for_pod=f"add {MARKER}: 1 to the containers' limits, or with the chart's gate.injectMarker label the "

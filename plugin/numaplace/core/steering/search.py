@@ -1,16 +1,17 @@
 """Searches for a withheld set under which the kubelet puts each request where the strategy prefers.
 
 A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
-The search starts with an empty set. While the kubelet would put a request on other NUMA nodes than the
-strategy prefers, the search withholds one of them for one of the request's resources, but never where another
-request needs that resource. Each step adds one (resource, NUMA node) pair, which bounds the work. If no pair
-can be added, no set exists.
+The search starts with an empty set. As long as the kubelet would put a request on other NUMA nodes than the
+strategy prefers, the search withholds one of those NUMA nodes for one of the request's resources. It never
+withholds a NUMA node on which another request needs that resource. Each step adds one (resource, NUMA node)
+pair, which bounds the work. If no pair can be added, no set exists.
 
-No smaller set is missed: the kubelet picks the first mask that all resources prefer, and withholding only
-removes masks. It can, however, make wider masks preferred. If that harms a request, the search tries
-withholding every pair that no request needs, and then gives up.
+The search misses no smaller set, because the kubelet picks the first mask that all resources prefer, and
+withholding only removes masks. However, withholding can turn a mask with more NUMA nodes into a preferred
+mask. If that harms a request, the search tries withholding every pair that no request needs, and then gives
+up.
 
-Finally it removes the pairs that are not needed, so that no subset of the result would work.
+Finally, the search removes the pairs that are not needed, so that no subset of the result would work.
 """
 
 from __future__ import annotations
@@ -56,11 +57,12 @@ class Outcomes(Protocol):
 
 
 class Search:
-    """One search for requests that share resources. Each is a single unit of admission (``Request.units``).
+    """One search for a group of requests that share resources.
 
-    ``forecast`` predicts for the current state. ``others`` predict for the node's other possible states, in
-    which no request may be harmed either. The NUMA nodes in ``kept`` keep their true topology. Pairs in
-    ``preferring`` are withheld first, because an unchanged device list need not be sent.
+    Each request in ``units`` gets one decision of the Topology Manager (``Request.units``). ``forecast``
+    predicts these decisions for the current state. ``others`` predict them for the node's other possible
+    states, in which no request may be harmed either. The NUMA nodes in ``kept`` keep their true topology.
+    Pairs in ``preferring`` are withheld first, because an unchanged device list need not be sent.
     """
 
     def __init__(
@@ -131,7 +133,7 @@ class Search:
         resource = self._resources[0] if rivals and self._resources else None
         if resource is None or rivals & ~self._withholdable_nodes(resource):
             return None
-        # A device on several NUMA nodes is withheld on all of them, so that a smaller set may do.
+        # A device on several NUMA nodes is withheld on all of them, so a smaller set may be enough.
         if any(width(group.mask) > 1 for group in self._forecast.state.devices[resource]):
             return None
         withheld = {resource: rivals}

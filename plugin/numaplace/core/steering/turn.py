@@ -3,10 +3,11 @@
 A *turn* is the admission of one pod that the binding gate has announced. To *withhold* a NUMA node is to
 publish its free devices without topology, so that the kubelet picks another NUMA node.
 
-The pod is admitted in the model of the kubelet. At each decision of the Topology Manager, ``Search`` finds
-the NUMA nodes to withhold for that request. The plan is used only if the whole pod is no worse off than with
-true topology, and if it fits as planned whatever the init containers of other pods still hold. A rejection is
-predicted only if it would also happen when they hold nothing.
+Planning admits the pod in a model of the kubelet. At each decision of the Topology Manager, ``Search`` finds
+the NUMA nodes to withhold for that request. The plan is used only under two conditions. The whole pod must be
+no worse off than with true topology. And the pod must fit as planned, whatever the init containers of other
+pods still hold. A rejection is predicted only if it would also happen when those init containers hold
+nothing.
 
 In this module, ``stock`` is the result of the unsteered kubelet, and ``wanted`` the result that the strategy
 prefers.
@@ -75,10 +76,11 @@ class Step:
 class Turn:
     """The plan for one pod, with a step for each decision that involves a steerable resource.
 
-    ``prediction`` is ``None`` if the pod could not be predicted. ``refusal`` says why nothing is withheld;
-    for a pod without a steerable resource, its mask is where the strategy would put the pod instead.
-    ``after`` is the managers' state with the pod, if the model knows it exactly. ``harmed_by_stale`` is true
-    if the pod may be worse off when it is admitted while topology is still withheld for earlier pods.
+    ``prediction`` is ``None`` if the pod could not be predicted. ``refusal`` says why nothing is withheld. If
+    the reason is that the pod requests no steerable resource, ``refusal.mask`` has the NUMA nodes that the
+    strategy would have preferred. ``after`` is the state of the kubelet's managers after they have admitted
+    the pod, if the model knows it exactly. ``harmed_by_stale`` is true if the pod may be worse off when it is
+    admitted while topology is still withheld for earlier pods.
     """
 
     prediction: PodPrediction | None = None
@@ -201,7 +203,8 @@ class _Planning:
             # Depending on what init containers hold, the kubelet may choose other NUMA nodes.
             unsure = refusal.reason is Reason.NOTHING_TO_GAIN
             return Turn(refusal=Refusal(Reason.UNSEEN, mask=Turn(stock).mask) if unsure else refusal)
-        # Earlier containers may be placed elsewhere, and leave room for the one that is rejected.
+        # The earlier containers may be placed elsewhere, and leave room for the rejected container. So the
+        # rejection is certain only if that container would also be rejected on its own.
         last = Request.of(amounts_of(pod, pod.in_order[len(stock.units) - 1])).pod()
         alone_too = node.scope is Scope.POD or not predict_pod(node, state, last, merge=self.merge).admitted
         return Turn(replace(stock, certain=stock.certain and alone_too), steps, refusal)
@@ -234,7 +237,10 @@ class _Planning:
         return Refusal(Reason.NOTHING_TO_GAIN)
 
     def _missed_nodes(self, stock: PodPrediction) -> int:
-        """Return the NUMA nodes that the strategy prefers for CPUs or devices; 0 if the pod gets them."""
+        """Return the NUMA nodes that the strategy prefers for the pod's CPUs or devices.
+
+        The result is 0 if the pod gets these NUMA nodes without steering.
+        """
         managed = managed_part(Request.of(amounts_of(self.pod, None)), self.node).total
         devices = [name for name in managed if name in self.state.devices]
         if not stock.admitted or not (devices or CPU in managed):
@@ -245,7 +251,10 @@ class _Planning:
 
 
 def grants_of(containers: Iterable[Container], node: KubeletModel) -> tuple[Grant, ...]:
-    """Return the Allocate calls for steerable resources. The kubelet also calls for reused devices."""
+    """Return the Allocate calls that the kubelet will make for these containers' steerable resources.
+
+    The kubelet also calls Allocate for devices that a container reuses from an init container.
+    """
     return tuple(
         (resource, size)
         for container in containers
@@ -255,7 +264,11 @@ def grants_of(containers: Iterable[Container], node: KubeletModel) -> tuple[Gran
 
 
 def _harm(steered: PodPrediction, stock: PodPrediction) -> Harm | None:
-    """Return how the steered pod may be worse off: a spread container may take the room of a later one."""
+    """Return how the steered pod may be worse off than without steering, or ``None`` if it is not.
+
+    Any container without a preferred hint counts as harm, because a container that is spread over NUMA nodes
+    may take the room of a later container.
+    """
     if not steered.admitted:
         return Harm.REFUSED
     if not steered.certain or not all(one.preferred for one in steered.units.values()):
@@ -267,7 +280,7 @@ def _harm(steered: PodPrediction, stock: PodPrediction) -> Harm | None:
 
 
 class _SteeredAdmission:
-    """Takes the Topology Manager's place in the model, and notes a step at each of its decisions."""
+    """Takes the Topology Manager's place in the model, and records a ``Step`` for each of its decisions."""
 
     def __init__(self, planning: _Planning) -> None:
         node, state, pod = planning.node, planning.state, planning.pod
@@ -355,7 +368,11 @@ class _SteeredAdmission:
 
 @dataclass(frozen=True, slots=True)
 class _UnitOutcomes:
-    """The ``Outcomes`` of one decision, from the model's hints, which include what init containers leave."""
+    """The ``Outcomes`` of one decision of the Topology Manager.
+
+    They are computed from the model's hints, which account for the resources that init containers leave for
+    later containers to reuse.
+    """
 
     state: ManagersState
     preferred: PreferredMasks

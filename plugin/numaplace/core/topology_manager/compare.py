@@ -1,7 +1,9 @@
-"""Which of two merged hints is better, and by which rule.
+"""Decides which of two merged hints is better, and by which rule.
 
-Follows kubelet ``HintMerger.compare`` and ``compareNumaAffinityMasks`` with the score step of KEP-6007
-("Allocation-Aware Policy Options"). The ladder, first rule that separates the two:
+This follows the kubelet's ``HintMerger.compare`` and ``compareNumaAffinityMasks``, with the score step of
+KEP-6007 ("Allocation-Aware Policy Options"). The *width* of a hint is the number of NUMA nodes in its mask.
+The *best non-preferred affinity count* is the width that the most demanding resource needs. The first of
+these rules that separates the two hints decides:
 
 1. an empty mask never wins;
 2. preferred beats non-preferred;
@@ -12,9 +14,10 @@ Follows kubelet ``HintMerger.compare`` and ``compareNumaAffinityMasks`` with the
 6. structurally equal, both scored, scores differ: the strategy decides;
 7. otherwise the lower node ids win.
 
-Rules 1 to 5 and 7 alone are a total order: a fold over them does not depend on the order of the hints.
-Rule 6 passes over unscored hints, so a mix of scored and unscored hints can form a cycle (a beats b by
-score, b beats c by lower ids, c beats a by lower ids). Only then does the order of the hints count.
+Rules 1 to 5 and 7 alone are a total order, so the best hint under them does not depend on the order in which
+the hints are compared. Rule 6 ignores unscored hints, so a mix of scored and unscored hints can form a cycle
+(a beats b by score, b beats c by lower ids, c beats a by lower ids). Only then does the order of the hints
+matter.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ class Rule(StrEnum):
     CLOSEST = "closest"
     SCORE = "score"
     BEST_FIT = "best-fit"
-    """Not the kubelet's: only ``core.placement`` chooses in this way."""
+    """The kubelet has no such rule. Only ``core.placement`` chooses in this way."""
     LOWEST_ID = "lowest-id"
 
 
@@ -70,7 +73,8 @@ _BY_LOWEST_ID = _verdicts(Rule.LOWEST_ID)
 class Criteria:
     """What a comparison needs besides the two hints.
 
-    ``distance`` returns the average distance of a mask; ``None`` where distances are ignored.
+    ``best_non_preferred`` is the best non-preferred affinity count of rule 3. ``distance`` returns the
+    average distance between the NUMA nodes of a mask. It is ``None`` if distances are ignored.
     """
 
     best_non_preferred: int
@@ -86,7 +90,7 @@ def criteria_for(
 ) -> Criteria:
     """Return the criteria of a policy; distances have no effect under ``single-numa-node`` (KEP-3545).
 
-    A mask's distance is computed once per criteria.
+    The returned ``Criteria`` compute each mask's distance only once.
     """
     measured = options.prefer_closest and policy != PolicyName.SINGLE_NUMA_NODE
     distance = cache(partial(average_distance, topology)) if measured else None
@@ -96,7 +100,7 @@ def criteria_for(
 def compare(current: Hint | None, candidate: Hint, criteria: Criteria) -> Comparison:
     """Compare the best hint so far (``None`` before the first) with a candidate.
 
-    Both are merged hints, so their masks are numbers; a missing mask reads as an empty one.
+    Both are merged hints, so their masks are numbers. A mask of ``None`` is treated as an empty mask.
     """
     if not candidate.mask:
         return Comparison(candidate_wins=False, rule=Rule.EMPTY)
@@ -115,9 +119,10 @@ def best_of(hints: Iterable[Hint], criteria: Criteria) -> Hint:
 
 
 def _compare_non_preferred(current: Hint, candidate: Hint, criteria: Criteria) -> Comparison:
-    """Move to the best non-preferred affinity count from below, and to no mask wider than it.
+    """Compare two non-preferred hints by how close their widths are to the best non-preferred count.
 
-    With n the width of the current mask, m the candidate's, and b the best count:
+    Let n be the width of the current mask, m that of the candidate, and b the best count. "Fitter" means that
+    the hint wins in ``_compare_masks``.
 
     1. n > b: the fitter one, which is the narrower one if m is not n;
     2. n = b: keep n, unless m = b and the candidate is fitter;
@@ -148,7 +153,11 @@ def _compare_non_preferred(current: Hint, candidate: Hint, criteria: Criteria) -
 
 
 def _compare_masks(current: Hint, candidate: Hint, criteria: Criteria) -> Comparison:
-    """Compare two hints of equal preference: the fitter one, else the strategy's, else the lower ids."""
+    """Compare two hints that are both preferred or both not preferred.
+
+    The narrower mask wins, and then the mask with the closer NUMA nodes. If the hints still tie, the strategy
+    decides by score, and finally the lower node ids win.
+    """
     a, b = current.mask or 0, candidate.mask or 0
     if a == b:
         return Comparison(candidate_wins=False, rule=Rule.SAME_MASK)
@@ -163,9 +172,9 @@ def _compare_masks(current: Hint, candidate: Hint, criteria: Criteria) -> Compar
 
 
 def score_wins(strategy: Strategy, score: int, *, over: int) -> bool | None:
-    """Return whether a score beats another one; ``None`` where scores do not decide.
+    """Return whether ``score`` beats the score ``over``, or ``None`` if scores do not decide.
 
-    They do not without a strategy, between equal scores, and for an unscored hint.
+    Scores do not decide if there is no strategy, if they are equal, or if either hint is unscored.
     """
     better = _BETTER_SCORE.get(strategy)
     if better is None or score <= 0 or over <= 0 or score == over:

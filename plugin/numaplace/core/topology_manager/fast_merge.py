@@ -23,9 +23,10 @@ The whole result equals that of the plain merge, unless one of the ``Limits`` is
   ascending order of the masks. The fold changes its pick that often only if scored and unscored combinations
   merge to equally good masks again and again.
 
-Users reach neither limit in practice. The first takes more than 10 NUMA nodes, which the kubelet advises
-against, and then the kubelet has at least as many combinations to try as there are pairs. The second takes a
-provider that scores some of its hints and not others, which no manager of the kubelet does.
+Users reach neither limit in practice. Reaching the first limit takes more than 10 NUMA nodes, which the
+kubelet advises against. The kubelet itself then has at least as many combinations to try as there are pairs.
+Reaching the second limit takes a provider that scores only some of its hints, which no manager of the kubelet
+does.
 """
 
 from __future__ import annotations
@@ -75,7 +76,10 @@ def fast_merge(
     options: PolicyOptions,
     limits: Limits = DEFAULT_LIMITS,
 ) -> Merged:
-    """Return the best merged hint; all nodes, not preferred, if no combination has a common node."""
+    """Return the best merged hint.
+
+    If no combination has a common NUMA node, the result is a hint for all NUMA nodes that is not preferred.
+    """
     merging = _Merging(filtered, topology, options, limits)
     criteria = criteria_for(
         topology, policy, options=options, best_non_preferred=max_of_min_affinity_counts(filtered)
@@ -106,7 +110,11 @@ class _Merging:
         self._exact = True
 
     def candidates(self) -> dict[int, Hint]:
-        """Return a hint per merged mask: its first preferred combination, or its first one."""
+        """Return one hint for each merged mask.
+
+        The hint comes from the first preferred combination that merges to the mask, or from the first
+        combination if none is preferred.
+        """
         table = self._table() if self._default_mask else {}
         by_mask = {mask: Hint(mask, preferred=False, score=sums.score) for mask, sums in table.items()}
         agreed: Table = {ANY_KEY: Sums(0, 0)}

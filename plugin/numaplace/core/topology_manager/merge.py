@@ -24,7 +24,7 @@ NO_RESOURCE = ResourceName("")
 
 @dataclass(frozen=True, slots=True)
 class ResourceHints:
-    """The hints of one resource; the resource is empty for a provider that named none."""
+    """The hints of one resource. ``resource`` is empty if the provider named no resource."""
 
     resource: ResourceName
     hints: Sequence[Hint]
@@ -41,8 +41,9 @@ class Merged:
 def filter_providers_hints(providers_hints: ProvidersHints) -> tuple[ResourceHints, ...]:
     """Flatten the providers' hints to one entry per resource (``filterProvidersHints``).
 
-    A provider without resources, and a resource without a list, have no preference: any node, preferred. A
-    resource with an empty list cannot be allocated: any node, not preferred.
+    A provider without resources has no preference, and neither has a resource whose hints are ``None``. Each
+    gets a preferred hint for any NUMA node. A resource with an empty list of hints cannot be allocated. It
+    gets a hint for any NUMA node that is not preferred.
     """
     flat: list[ResourceHints] = []
     for provider in providers_hints:
@@ -103,7 +104,7 @@ def merge_preferred(filtered: Sequence[ResourceHints], default_mask: int, weight
 
 
 def _agreeing(hints: Sequence[Hint]) -> dict[int | None, list[Hint]]:
-    """Return for each mask the hints with that mask or with none, in order."""
+    """Return, for each mask, the hints that have that mask or no mask at all, in their original order."""
     agreeing: dict[int | None, list[Hint]] = {hint.mask: [] for hint in (ANY_NODE, *hints)}
     for hint in hints:
         for mask in agreeing if hint.mask is None else (hint.mask,):

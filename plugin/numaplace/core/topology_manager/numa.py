@@ -1,4 +1,4 @@
-"""Distances in a NUMA affinity mask. Follows kubelet ``numa_info.go``."""
+"""Computes the distance between the NUMA nodes of an affinity mask. Follows kubelet ``numa_info.go``."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ from numaplace.core.model.topology import NumaTopology
 
 
 def average_distance(topology: NumaTopology, mask: int) -> float:
-    """Return the mean distance over all ordered pairs of the mask's nodes, each with itself included.
+    """Return the mean distance over all ordered pairs of the mask's NUMA nodes (``CalculateAverageFor``).
 
-    0 for the empty mask (``CalculateAverageFor``). Sums are whole numbers and the division is rounded once,
-    as in the kubelet, so that masks tie here exactly when they tie there.
+    The pair of each NUMA node with itself is included. The result is 0 for the empty mask. As in the kubelet,
+    the sum is a whole number and only the final division is rounded. So two masks tie here exactly when they
+    tie in the kubelet.
     """
     nodes = nodes_of(mask)
     if not nodes:

@@ -49,7 +49,7 @@ PLACEMENT_POLICIES = (PolicyName.BEST_EFFORT, PolicyName.RESTRICTED, PolicyName.
 
 
 class Stability(StrEnum):
-    """The stage of an option; alpha and beta ones have a feature gate each."""
+    """The stage of an option. Alpha options need one feature gate, and beta options need another."""
 
     ALPHA = "alpha"
     BETA = "beta"
@@ -83,7 +83,7 @@ class Option:
 
 
 def parse_strategy(text: str) -> Strategy:
-    """Return the strategy of that name; ``OptionError`` with the valid values otherwise."""
+    """Return the strategy of that name. Raises ``OptionError``, with the valid values, for another name."""
     try:
         return Strategy(text)
     except ValueError:
@@ -142,8 +142,8 @@ def parse_options(
     """Parse ``topologyManagerPolicyOptions`` (``NewPolicyOptions``).
 
     ``alpha`` and ``beta`` are the feature gates ``TopologyManagerPolicyAlphaOptions`` and
-    ``TopologyManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none. ``minor``, if
-    not 0, selects the options of that kubelet version in place of ``known``.
+    ``TopologyManagerPolicyBetaOptions``, with the kubelet's defaults. Stable options need no gate. ``minor``
+    is the kubelet's minor version. If it is not 0, the options of that version are used instead of ``known``.
 
     Raises ``OptionError`` for the first option, by name, that is unknown, whose gate is off, or whose value
     is invalid.

@@ -26,8 +26,9 @@ from numaplace.util.errors import InputError
 class PolicyResult:
     """Whether the pod or container is admitted, and the hint that the resource managers follow.
 
-    ``preferred`` holds the preferred merged hints, which beat all others. The full merge takes about 100
-    times as long on 8 NUMA nodes. It runs only for ``selection``, and for ``hint`` if none is preferred.
+    ``preferred`` holds the preferred merged hints, which beat all others. Merging the non-preferred hints too
+    takes about 100 times as long on 8 NUMA nodes. So that full merge runs only when ``selection`` is read, or
+    when ``hint`` is read and no merged hint is preferred.
     """
 
     admit: bool
@@ -96,7 +97,8 @@ def single_node_hints(filtered: Sequence[ResourceHints]) -> tuple[ResourceHints,
 def policy_for(name: str, *, topology: NumaTopology, options: PolicyOptions) -> PolicyName:
     """Return the policy of that name, checked against the machine (``NewManager``).
 
-    ``InputError`` for an unknown name, and for more NUMA nodes than allowed under any policy but ``none``.
+    Raises ``InputError`` if the name is unknown. It does the same if the machine has more NUMA nodes than the
+    options allow, unless the policy is ``none``.
     """
     if name not in tuple(PolicyName):
         raise InputError(f"invalid Topology Manager policy {name!r}: must be one of {', '.join(PolicyName)}")

@@ -19,7 +19,7 @@ UNSCORED = 0
 def utilization_score(allocatable: int, assigned: int) -> int:
     """Return how full a NUMA node set is: 1 to 100, or 0 where nothing is allocatable.
 
-    Both are in one unit of the caller's choice: exclusive CPUs, bytes or devices.
+    Both arguments must have the same unit: exclusive CPUs, bytes or devices.
     """
     if allocatable <= 0:
         return UNSCORED
@@ -27,7 +27,7 @@ def utilization_score(allocatable: int, assigned: int) -> int:
 
 
 def weighted_mean(scores: Iterable[tuple[int, int]]) -> int:
-    """Return the mean of (score, weight) pairs, rounded down; 0 if the weights are 0 together."""
+    """Return the weighted mean of (score, weight) pairs, rounded down; 0 if the weights add up to 0."""
     total = applied = 0
     for score, weight in scores:
         total += weight * score

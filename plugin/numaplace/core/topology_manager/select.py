@@ -58,7 +58,8 @@ def select(
         if not hint.mask:
             continue
         seen = by_mask.get(hint.mask)
-        # A repeated mask of no better preference never moves the structural pick, only the scored one.
+        # If a mask repeats without becoming preferred, it cannot change ``structural``. It can still change
+        # ``chosen``, through its score.
         if seen is None or (hint.preferred and not seen.preferred):
             by_mask[hint.mask] = hint
             if compare(structural, hint, without_scores).candidate_wins:

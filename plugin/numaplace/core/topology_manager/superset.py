@@ -36,7 +36,7 @@ def first_by_superset(levels: Sequence[Sequence[Term]], *, nodes: Sequence[int])
     points, weights = [0] * len(masks), [0] * len(masks)
     for terms in levels:
         firsts = _first_containing(terms, index_of)
-        # One more term for the masks that no hint contains: it leaves no common node.
+        # Append a term that stands in wherever no hint contains the mask. It leaves no common node.
         padded = [*terms, Term(0, 0, 0)]
         picked = [padded[index] for index in firsts]
         common = list(map(and_, common, (term.key for term in picked)))
@@ -83,9 +83,10 @@ def _combinations_of(levels: Sequence[Sequence[Term]], index_of: dict[int, int])
 def _over_supersets(values: list[int], fold: Callable[[int, int], int]) -> list[int]:
     """Combine each mask's value with the values of all its supersets, in place.
 
-    For one NUMA node after another, each mask without that node takes in the value of the same mask with it.
-    With ``add`` or ``min``, each mask ends with the sum or the minimum over its supersets; ``sub`` undoes
-    ``add``. For speed, it works on slices of the list, strided or contiguous, whichever needs fewer.
+    The NUMA nodes are processed one by one. For each, the value of every mask without that node is combined
+    with the value of the same mask plus that node. With ``add`` or ``min``, each mask ends with the sum or
+    the minimum over its supersets; ``sub`` undoes ``add``. For speed, the function works on whole slices of
+    the list. It uses strided or contiguous slices, whichever kind gives fewer slices.
     """
     size, step = len(values), 1
     while step < size:

@@ -33,7 +33,10 @@ NO_KEY = 0
 
 
 class Sums(NamedTuple):
-    """The two sums over a combination's scored hints: ``points`` of weight times score, and ``weight``."""
+    """Two sums over a combination's scored hints.
+
+    ``points`` is the sum of each hint's weight times its score, and ``weight`` is the sum of the weights.
+    """
 
     points: int
     weight: int
@@ -53,19 +56,19 @@ class Term(NamedTuple):
 
 
 Table = dict[int, Sums]
-"""Each key that some combination results in, with the sums of the first such combination.
+"""For each key that some combination results in, the sums of the first such combination.
 
 Combinations are in lexicographic order of the hints' positions, as the kubelet tries them. The keys are in
 the order of their first combinations.
 """
 
 Best = dict[int, int]
-"""Each key that the combinations of one total weight result in, with the most points that they reach."""
+"""Maps each key to the most points that a combination with this key reaches, for one total weight."""
 
 
 @dataclass(frozen=True, slots=True)
 class Aim:
-    """The merged masks that a search is for. Each has ``width`` nodes, all within ``default_mask``."""
+    """The merged masks that a search looks for. Each has ``width`` nodes, all within ``default_mask``."""
 
     masks: frozenset[int]
     width: int
@@ -160,7 +163,7 @@ class Agreement:
             best[met] = max(best.get(met, value), value)
 
     def leads_to(self, key: int, aim: Aim) -> bool:
-        """Accept the masks and any node."""
+        """Accept the masks of ``aim``, and the key that stands for any node."""
         return key == ANY_KEY or key & aim.default_mask in aim.masks
 
     def first(self, terms: Sequence[Term], later: Table) -> Table:

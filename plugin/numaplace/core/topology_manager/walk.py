@@ -25,7 +25,10 @@ from numaplace.core.topology_manager.score import UNSCORED
 from numaplace.core.topology_manager.terms import ANY_KEY, NO_KEY, Aim, Best, Meeting, Sums, Term
 
 Tail = dict[int, Best]
-"""The keys that the last few resources can merge to, with their most points, for each total weight."""
+"""The results that the last few resources can reach together.
+
+For each total weight, it has the keys that these resources can merge to, each with its most points.
+"""
 
 
 class Goals(NamedTuple):

@@ -18,12 +18,12 @@ _ADDRESS = re.compile(r"([0-9a-f]{4,8}:)?[0-9a-f]{2}:[01][0-9a-f]\.[0-7]")
 class Function:
     """A device and its PCI function. An empty field is unknown.
 
-    - For a VF, ``address`` is the VF's own, and ``path`` leads to its PF. So NICs with the same path share a
-      port.
+    - For a VF, ``address`` is the VF's own PCI address, and ``path`` leads to its PF. So NICs with the same
+      path share a port.
     - ``has_rdma`` can be true without ``rdma_names``, because a pod's network namespace can hide the names.
     - ``has_real_root_port`` is false on the flat PCI bus of a virtual machine.
-    - ``unit`` and ``card`` come from the ``Sharing`` of a GPU's resource: whether the device is a whole GPU
-      or a share, and of which card.
+    - ``unit`` says whether the device is a whole GPU or a share of a GPU. For a share, ``card`` names the
+      GPU. Both come from the ``Sharing`` of the GPU's resource.
     """
 
     id: str

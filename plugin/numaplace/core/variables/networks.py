@@ -1,9 +1,10 @@
-"""Groups a container's NICs into networks, within which one NIC can stand in for another.
+"""Groups a container's NICs into networks. Within a network, any NIC can be used instead of another.
 
-The cabling is unknown, so each resource counts as a network. *Rails* are the exception: resources of one card
-each, whose names differ only in numbers or in a final letter, such as ``rail0`` and ``rail1``, or ``ib_a``
-and ``ib_b``. The names matter because the PCI tree cannot tell two rails from a compute card and a storage
-card. If rails are not recognised, the only effect is that each GPU's list of NICs is longer.
+The cabling is unknown, so each resource counts as a network of its own. *Rails* are the exception, and
+together form one network. Rails are resources that have one card each, and whose names differ only in numbers
+or in a final letter, such as ``rail0`` and ``rail1``, or ``ib_a`` and ``ib_b``. The names matter because the
+PCI tree cannot tell two rails from a compute card and a storage card. If rails are not recognised, the only
+effect is that each GPU's list of NICs is longer.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Divides a container's NICs among its GPUs, separately for each network.
 
 ``core.placement.matching`` chooses the container's devices as sets, and does not say which NIC serves which
-GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if its network has no nearer one, and all NICs
-within reach of GPUDirect RDMA are near. A GPU only gets near NICs, so it shares a port rather than lose
-GPUDirect RDMA.
+GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if no other NIC of its network is nearer. All NICs
+that can use GPUDirect RDMA with the GPU count as near. A GPU only gets near NICs, so it shares a port with
+another GPU rather than lose GPUDirect RDMA.
 
 For example, two GPUs and four ports are below one switch. Each GPU first takes a port of its own, and then
 one of the two that are left. With a single port below that switch, both GPUs get that port.
@@ -37,8 +37,8 @@ def nics_of_gpus(
 ) -> list[list[Function]]:
     """Return the NICs of each GPU, network by network. If any NIC has RDMA, those without are omitted.
 
-    Some programs use only a GPU's first NIC. So all GPUs have the networks in the same order: the nearest
-    first, and among equally near ones the network with more NICs.
+    Some programs use only a GPU's first NIC. So the networks are in the same order for all GPUs. The nearest
+    network comes first, and among equally near networks the one with more NICs comes first.
     """
     nics = [nic for network in networks for nic in network]
     if not all(nic.path for nic in nics):
@@ -69,7 +69,10 @@ def _within_network(
 
 
 def _is_position_known(gpu: Function, levels: Mapping[Function, Level]) -> bool:
-    """Return false if a flat bus may hide the GPU's switch. Any choice among near NICs is then a guess."""
+    """Return false if the flat PCI bus of a virtual machine may hide the GPU's switch.
+
+    Any choice among the GPU's near NICs would then be a guess.
+    """
     return gpu.has_real_root_port or min(levels.values()) <= GPUDIRECT
 
 
@@ -82,15 +85,15 @@ def _near(topology: NumaTopology, gpu: Function, nics: Sequence[Function]) -> di
 
 
 def _divide(near: _Near) -> dict[Function, list[Function]]:
-    """Give each GPU a first NIC.
+    """Give each GPU a first NIC, and then distribute the remaining NICs.
 
-    Each remaining NIC goes to a GPU to which it is as near as that first one.
+    A remaining NIC can go to a GPU only if it is at least as near to that GPU as the GPU's first NIC.
     """
     first = _first_nics(near)
     given = {gpu: [first[gpu]] for gpu in near}
     remaining = {nic for levels in near.values() for nic in levels}.difference(first.values())
     for nic in sorted(remaining, key=pci_order):
-        # A further VF of a port goes to the GPU that uses this port already.
+        # If a GPU already uses a port, it is preferred for further VFs of that port.
         ranks = {
             gpu: (levels[nic], all(own.path != nic.path for own in given[gpu]), len(given[gpu]))
             for gpu, levels in near.items()

@@ -34,7 +34,10 @@ _SAFE = re.compile(r"\w[\w.:/@+-]*", re.ASCII)
 def variables_of(
     topology: NumaTopology, gpus: Collection[Function], networks: Sequence[Network] = ()
 ) -> dict[str, str]:
-    """Return the variables that have at least one known entry; none if no GPU's position is known."""
+    """Return the variables that have at least one known entry.
+
+    The result is empty if no GPU has a known PCI address or NUMA node.
+    """
     if len(gpus) > MAX_DEVICES or not any(gpu.address or gpu.nodes for gpu in gpus):
         return {}
     if any(gpu.unit is Unit.BOOKED for gpu in gpus):

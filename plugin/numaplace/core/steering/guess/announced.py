@@ -30,13 +30,13 @@ def invalidates(
 ) -> bool:
     """Return whether one of the arriving pods makes the withheld set unsafe.
 
-    ``requests`` are those that the set was checked against in ``state``. A pod makes it unsafe in three
-    cases:
+    ``requests`` are the requests against which the set was checked in ``state``. A pod makes the set unsafe
+    in three cases:
 
     - Its init containers determine where its devices are (``tied_in``).
-    - It requests no steerable resource, but another resource that ``requests`` need. The kubelet admits it
-      without a call to numaplace, so the next pod would meet the same set with fewer free CPUs, less memory,
-      or fewer devices of other plugins.
+    - It requests no steerable resource, but it does request another resource that ``requests`` need. The
+      kubelet admits it without a call to numaplace, so the set is not updated. The next pod would then find
+      the same set, but fewer free CPUs, less memory, or fewer devices of other plugins.
     - Its request is not among ``requests``, and the set harms it.
     """
     pods = tuple(pods)

@@ -7,9 +7,10 @@ decision gives the reason and withholds nothing. Requests that share a steerable
 together or not at all.
 
 Decisions that are each harmless can add up to a rejection: with pods of several sizes, one pod's placement
-determines the room for the next. So steering acts only for a single request, or for interchangeable ones.
-Otherwise the kubelet's order stays, lowest id first, which leaves the most room for large pods. Mode
-``always`` follows the strategy regardless, and accepts the same risk as KEP-6007.
+determines the room for the next. So steering acts only if all pods have the same request, or if their
+requests are interchangeable (see ``interchangeable``). Otherwise the kubelet keeps its own order and fills
+the NUMA node with the lowest id first, which leaves the most room for large pods. With ``steering.mode:
+always``, steering follows the strategy regardless, and accepts the same risk as KEP-6007.
 """
 
 from __future__ import annotations
@@ -53,7 +54,8 @@ def choose(
       These keep their true topology.
     - ``certain`` says that no other requests can arrive. If it is false, and the policy rejects pods, the set
       must be safe for any request.
-    - ``preferring`` breaks ties: among equally good sets, one close to it is chosen.
+    - ``preferring`` is a withheld set that breaks ties. Among equally good sets, the search favors those that
+      withhold the same NUMA nodes as ``preferring``.
     """
     refusal = _reason_not_to_steer(node, states, requests, settings)
     if refusal is not None or isinstance(states, StateUnknown):
@@ -198,7 +200,7 @@ class _Steering:
     ) -> Iterator[tuple[frozenset[ResourceName], Sequence[Request]]]:
         """Group the requests that share a steerable resource, directly or through others.
 
-        Yield each group.
+        Yield the steerable resources and the requests of each group.
         """
         ours = self._node.steerable & self._states[0].devices.keys()
         scope = self._node.scope

@@ -5,11 +5,12 @@ those of an earlier call for the same pod (``core.state.admission``). The *withh
 devices that steering publishes without topology, must be safe for each of these possibilities.
 
 The container's NUMA affinity is already fixed, and its other devices are allocated right after the response.
-So those NUMA nodes keep their true topology for the resources that it may still request.
+So the NUMA nodes of that affinity keep their true topology for the resources that the container may still
+request.
 
 A container that follows an init container is admitted only on the NUMA nodes of the devices and CPUs that it
-reuses (``generateDeviceTopologyHints``, ``generateCPUTopologyHints``). So its resources keep their topology
-there, too.
+reuses (``generateDeviceTopologyHints``, ``generateCPUTopologyHints``). So the resources that such a later
+container requests also keep their topology on those NUMA nodes.
 """
 
 from __future__ import annotations
@@ -106,8 +107,9 @@ def states_to_come(
     """Return the states that the next admission may find, the likeliest first.
 
     ``state`` must already count the grant. If the container matches no known request, we do not know what
-    else it will take. Its NUMA nodes are then marked as ``ManagersState.unsettled``, or all NUMA nodes if its
-    own are unknown. The last states are those in which the admission fails, and its devices are released.
+    else it will take. Its NUMA nodes are then marked as ``ManagersState.unsettled``. If its NUMA nodes are
+    unknown, all NUMA nodes are marked. The result ends with the states in which the admission has failed and
+    the container's devices have been released.
     """
     states: list[ManagersState] = []
     for holdings in found:
@@ -153,9 +155,10 @@ def kept_nodes(
 ) -> dict[ResourceName, int]:
     """Return, by resource, the NUMA nodes that must keep their topology because the pod may still need them.
 
-    ``requests`` are those that may be under admission. ``certain`` says that there are no others. If there
-    may be others, each resource that the container does not hold yet keeps its topology on the container's
-    NUMA nodes, except where it is already ``withheld``: the container's affinity was computed without those.
+    ``requests`` are the requests that the container under admission may have. ``certain`` says that it can
+    have no other request. If ``certain`` is false, each resource that the container does not hold yet keeps
+    its topology on the container's NUMA nodes. NUMA nodes that are already ``withheld`` are an exception,
+    because the kubelet computed the container's affinity without them.
 
     ``later`` has the limits of the containers that would reuse these devices if this is an init container
     (``Attribution.later``). If it is ``None``, any of the ``requests`` may follow.
@@ -191,7 +194,8 @@ def _still_needed(holdings: PossibleHoldings, requested: Mapping[ResourceName, i
 def _needed_by_next_container(holdings: PossibleHoldings, units: Sequence[Request]) -> set[ResourceName]:
     """Return the resources that the next container may request, after an unknown pod's init container.
 
-    A held amount that matches no known request must be an init container's, so its resource always counts.
+    If the container holds an amount of a resource that matches no known request, it must be an init
+    container. That resource is then always in the result.
     """
     held = holdings.held
     of_init_container = {
@@ -206,10 +210,10 @@ def _needed_by_next_container(holdings: PossibleHoldings, units: Sequence[Reques
 def may_have_more_containers(node: KubeletModel, possible_pods: Iterable[PodUse]) -> bool:
     """Return whether the pod's affinity may be in use for longer than this container's admission.
 
-    Under the scope ``pod``, one affinity is fixed for all containers. Until they all have their devices, no
-    device that they may get must lose its topology. Init containers are not listed, but later containers
-    reuse their devices. ``possible_pods`` are the pods that may have caused the call. If there are none, the
-    pod is unknown, and may have more containers.
+    Under the scope ``pod``, one affinity is fixed for all containers. Until they all have their devices,
+    every device that they may get must keep its topology. Init containers are not listed, but later
+    containers reuse their devices. ``possible_pods`` are the pods that may have caused the call. If there are
+    none, the pod is unknown, and may have more containers.
     """
     entries = tuple(possible_pods)
     return node.scope is Scope.POD and (not entries or any(len(pod.containers) > 1 for pod in entries))

@@ -1,7 +1,7 @@
 """Determines whether requests are interchangeable, so that placement cannot affect which pods are admitted.
 
-With a single request, each NUMA node has a number of *slots*, each of which holds one pod, and a pod takes
-one slot wherever it goes. That is not true if a pod or a device spans NUMA nodes.
+If all pods have the same request, each NUMA node has a fixed number of *slots*. A slot holds one pod, and a
+pod takes exactly one slot wherever it goes. That is not true if a pod or a device spans NUMA nodes.
 
 With several requests, a small pod on an empty NUMA node may take a large pod's slot, and looking one pod
 ahead does not prevent such rejections. Requests are interchangeable only if they all need the same amount of
@@ -65,9 +65,9 @@ class InterchangeableRequests:
     def clash(self, units: Sequence[Request]) -> tuple[Request, Request] | None:
         """Return two competing requests that are not interchangeable, or ``None`` if all are.
 
-        ``units`` are connected by shared resources. A request competes with them if it needs any of their
-        resources, including CPUs, or a resource of another competing request. CPUs matter because a pod that
-        finds none on one NUMA node takes the devices of another.
+        ``units`` form a group that is connected by shared resources. A request competes with this group if it
+        needs any of the group's resources, including CPUs, or a resource of another competing request. CPUs
+        matter because a pod that finds no free CPUs on one NUMA node takes the devices of another NUMA node.
         """
         ours = {name for unit in units for name in self._counts(unit)}
         pods = self._competing(ours)
@@ -163,7 +163,7 @@ class InterchangeableRequests:
         return any(len(nodes) > 1 for nodes in cpu.topology.numa_in_socket.values())
 
     def _leaves_a_split_pod(self, resource: ResourceName, size: int, slots: Mapping[int, int]) -> bool:
-        """Return whether the remainders beyond the slots add up to one more pod, which best-effort admits."""
+        """Return whether the leftovers of all NUMA nodes add up to one more pod, which best-effort admits."""
         if self._node.policy != PolicyName.BEST_EFFORT:
             return False
         return (

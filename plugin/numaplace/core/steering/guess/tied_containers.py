@@ -1,4 +1,4 @@
-"""Finds the init containers that make steering without the gate unsafe.
+"""Finds the init containers that make steering unsafe when the binding gate is not in use.
 
 Such a container either determines the NUMA nodes of its pod's devices, or keeps resources that PodResources
 does not show.

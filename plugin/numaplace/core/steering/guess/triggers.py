@@ -45,8 +45,8 @@ class GrantSeen:
 class RequestsInForce:
     """The requests that may arrive.
 
-    ``certain`` says that no others can. ``source`` says where they come from: ``declared``, ``seen`` or
-    ``none``.
+    ``certain`` says that no other request can arrive. ``source`` says where the requests come from:
+    ``declared``, ``seen`` or ``none``.
     """
 
     requests: tuple[Request, ...] = ()
@@ -62,7 +62,11 @@ def state_for_guessing(
     unlisted: IdsByResource,
     admitting: Collection[PodKey],
 ) -> ManagersState | StateUnknown:
-    """Return ``known_state``, unless init containers keep resources or may place the next pod's devices."""
+    """Return the result of ``known_state``, unless init containers make the state unknown.
+
+    They do so if they keep resources that PodResources does not list, or if they may determine the NUMA node
+    of the next pod's devices.
+    """
     return (
         unlisted_in(snapshot, unlisted)
         or tied_in(specs.pods, node)
@@ -120,8 +124,8 @@ def decision_on_allocate(
         certain=certain,
         later=grant.attribution.later,
     )
-    # Prefer the current set, because the next device list may be sent before the kubelet has applied the
-    # last.
+    # Prefer the set that is already published, because the next device list may be sent before the kubelet
+    # has applied the previous list.
     decision = choose(
         node,
         states,
@@ -135,7 +139,10 @@ def decision_on_allocate(
 
 
 def possible_holdings_of(snapshot: Snapshot, grant: GrantSeen) -> tuple[PossibleHoldings, ...]:
-    """Return the possible holdings of the container under admission; just one if specs identify it."""
+    """Return the devices that the container under admission may hold, with an entry for each possibility.
+
+    If the pods' specs identify the container, there is only one entry.
+    """
     pod, container = grant.attribution.admission.pod, grant.attribution.container
     found = possible_holdings(snapshot, grant.attribution.admission.possible, grant.resource, grant.ids)
     if pod is None or container is None:

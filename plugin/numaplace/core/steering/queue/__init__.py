@@ -2,9 +2,10 @@
 
 Steering publishes the device topology that suits one pod, so it must know which pod the kubelet admits next.
 The kubelet does not say: its calls to a device plugin name no pod. But it admits pods in the order in which
-their bindings were stored, and the gate can delay a binding. The queue uses that to fix the order. Waiting
-for each admission would be too slow for a burst, so it plans each pod on the predicted state after the pod
-before it, and checks the predictions against the kubelet's calls and PodResources Lists.
+their bindings were stored, and the gate, an admission webhook, can delay a binding. The queue uses this delay
+to determine the order. Waiting for each admission would be too slow for a burst. So the queue plans each pod
+on the state that it predicts after the previous pod, and checks the predictions against the kubelet's calls
+and PodResources Lists.
 
 Terms:
 

@@ -71,7 +71,10 @@ from numaplace.core.steering.turn import Grant, Step, Turn, same_shape
 
 MAX_WAITING, MAX_WAITING_PER_NAMESPACE, MAX_EXPECTED, MAX_NAMESPACES = 256, 128, 512, 1024
 UNUSED_SECONDS = 300.0
-"""An *unused* turn is one whose pod was not bound. A namespace's count expires this long after the last."""
+"""A turn is *unused* if its pod was not bound.
+
+A namespace's count of unused turns expires this long after its latest unused turn.
+"""
 
 NO_PREDICTION = Refusal(Reason.STATE_UNKNOWN, what="no prediction in time")
 OUT_OF_TIME = Refusal(Reason.OUT_OF_TIME)
@@ -149,8 +152,9 @@ class _Change:
         for pod in {one.pod.namespace: one.pod for one in overdue if one.phase is Phase.ALLOWED}.values():
             self._note_unused(pod)
         if self.queue.steps and not self.queue.unbound and self.queue.state_after:
-            # While an earlier, bound pod still has a step to come, these pods can be allowed now and planned
-            # after their bindings. By their deadline, that step may be over.
+            # An earlier, bound pod still has a step to come. So the pods that are near their deadline can be
+            # allowed now, and planned after their bindings. If they waited until the deadline, that step
+            # might be over.
             for entry in self.queue.near_deadline(now):
                 self._allow_unplanned(entry, OUT_OF_TIME)
 
@@ -192,8 +196,9 @@ class _Change:
         """Choose the topology to withhold for the kubelet's next decision."""
         queue = self.queue
         if steps := queue.steps:
-            # Once the step's last GetPreferredAllocation is done, the kubelet can already apply the next
-            # step's device list on its way to Allocate.
+            # After the step's last GetPreferredAllocation call, the kubelet no longer needs the step's
+            # topology. Publish the next step's topology now, so that the kubelet can apply it while it
+            # proceeds to Allocate.
             _, step = steps[1] if steps[1:] and queue.decided is steps[0].step else steps[0]
             # Resources that the step does not request stay as published, which saves device list updates.
             kept = {name: mask for name, mask in queue.withheld.items() if name not in dict(step.grants)}
@@ -337,7 +342,8 @@ class _Change:
     def _watched(self, event: m.Watched) -> None:
         # A pod whose turn has ended, such as an overdue one, is not expected a second time.
         unannounced = [pod for pod in event.unannounced if pod.uid not in self.queue.history.ended]
-        # These come first: a pod without a turn may be ahead of pods that were bound at the same time.
+        # Handle the unannounced pods first: a pod without a turn may be ahead of pods that were bound at the
+        # same time.
         for pod in unannounced:
             if (entry := self.queue.find(pod)) and entry.phase < Phase.ALLOWED:
                 self._allow_unplanned(entry, OUT_OF_TIME)  # The API server has not waited for the gate.
@@ -355,7 +361,10 @@ class _Change:
             self._stop_planning(Stopped.ORDER_UNKNOWN)
 
     def _bind(self, pod: Pod) -> None:
-        """Move an allowed pod behind the bound pods. It takes the first plan of its shape."""
+        """Mark an allowed pod as bound, and place it directly after the pods that were bound earlier.
+
+        If the first unbound pod has the same shape, the two pods swap their plans.
+        """
         if (entry := self.queue.find(pod)) and entry.phase is Phase.ALLOWED:
             self._put(replace(self._swap(entry, self.queue.unbound[0]), phase=Phase.BOUND))
             bound_first = sorted(self.queue.expected, key=lambda one: one.phase < Phase.BOUND)
@@ -414,13 +423,15 @@ class _Change:
         if entry.plan is None:
             self._stop_planning(Stopped.NOT_PREDICTED)
         else:
-            # Consider only the first run of this shape. Later plans are for pods that were bound later.
+            # Consider only the first group of consecutive pods that have this shape. The later plans are for
+            # pods that were bound later.
             runs = groupby(self.queue.expected, lambda one: bool(one.plan) and same_shape(one.pod, pod))
             run = next(list(run) for same, run in runs if same)
             done = [one for one in run if one.plan and not one.plan.steps] or run[:1]
             taken = next((one for one in done if _is_as_planned(one, masks)), None)
             if taken is not None and taken.plan and taken.plan.steps:
-                # The plan has calls to come, and a List does not show whether the pod has its markers.
+                # The plan still has Allocate calls to come, and a List does not show whether the pod has its
+                # markers.
                 return
             entry = self._swap(entry, taken or run[0])
             if taken is None:
@@ -437,7 +448,7 @@ class _Change:
         self._end_turn(self._withdraw(entry, may_still_come=entry.phase >= Phase.BOUND), m.End.GONE)
 
     def _end_turn(self, entry: Entry, end: m.End) -> None:
-        """Record and report the end of a pod that has been removed."""
+        """Record and report the end of the turn of a pod that has been removed from the queue."""
         history = self.queue.history.with_unaffected(entry.pod, unaffected=entry.unaffected)
         if entry.phase >= Phase.BOUND:
             history = history.with_ended(entry.pod, self.now, overdue=end is m.End.OVERDUE)
@@ -505,7 +516,7 @@ class _Change:
     # Bookkeeping.
 
     def _plan_on(self, state: ManagersState | None) -> None:
-        """Make the next plan on this state. ``None``: the model could not predict it."""
+        """Make the next plan on this state, or stop planning if the model could not predict a state."""
         if state is None:
             self._stop_planning(Stopped.NOT_PREDICTED)
         else:
@@ -553,6 +564,6 @@ class _Change:
 
 
 def _is_as_planned(entry: Entry, masks: Sequence[int]) -> bool:
-    """Return whether each mask touches the planned NUMA nodes, as far as the plan names any."""
+    """Return whether each mask overlaps the planned NUMA nodes. That is true if the plan names none."""
     turn = entry.plan.turn if entry.plan else Turn()
     return turn.after is None or not turn.mask or all(mask & turn.mask for mask in masks)

@@ -31,7 +31,7 @@ class History:
     ended: Mapping[PodUid, float] = field(default_factory=dict)
     """The bound pods whose turns have ended, and until when the kubelet may still admit each of them."""
     gone_until: Mapping[ResourceName, float] = field(default_factory=dict)
-    """Until then, an Allocate call for the resource may be for a pod that the API server has deleted."""
+    """For each resource, the time until which an Allocate call may be for a pod that has been deleted."""
     unaffected: Mapping[PodKey, bool] = field(default_factory=dict)
     """Whether steering is ruled out as the cause if the kubelet rejects the pod."""
 

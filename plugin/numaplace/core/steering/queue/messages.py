@@ -44,7 +44,7 @@ class End(StrEnum):
     """The pod was not bound or admitted in time. It may still come."""
 
 
-# Effects. The jobs are in ``value``, because the queue holds the job that is running.
+# Effects. The job effects (``Job``) are declared in ``value``, because the queue holds the running job.
 
 
 class Respond(NamedTuple):
@@ -68,19 +68,23 @@ class ReportEnd(NamedTuple):
 
 
 class ReportGrant(NamedTuple):
-    """Record that the open Allocate call belongs to this step."""
+    """Record that the Allocate call in progress belongs to this step."""
 
     step: Step
 
 
 @dataclass(frozen=True, slots=True)
 class Poll:
-    """Request a List, which arrives as ``Listed``. Ends with ``Polled``."""
+    """Request a List, which arrives as the event ``Listed``. The task ends with the event ``Polled``."""
 
 
 @dataclass(frozen=True, slots=True)
 class LookUp:
-    """Find the unbound pods that are ``Deleted``, which the watch cannot see. Ends with ``LookedUp``."""
+    """Ask the API server about the unbound pods, because the watch sees only pods that are bound.
+
+    Each pod that can no longer be bound arrives as the event ``Deleted``. The task ends with the event
+    ``LookedUp``.
+    """
 
 
 Task = Job | Poll | LookUp
@@ -125,7 +129,7 @@ class Watched(NamedTuple):
     """The new pods that need aligned resources, in the order of their bindings."""
     ended: Collection[Pod] = ()
     unannounced: Sequence[Pod] = ()
-    """The pods that are bound and not admitted, although the queue does not have them as allowed."""
+    """The pods that are bound and not yet admitted, although the queue has no record of allowing them."""
     ordered: bool = True
     """Whether the watch has seen all bindings, and in their order."""
 
@@ -134,7 +138,10 @@ class Watched(NamedTuple):
 
 
 class Listed(NamedTuple):
-    """A PodResources List. ``holders`` are the ``pods`` with devices, exclusive CPUs or NUMA memory."""
+    """A PodResources List has arrived.
+
+    ``pods`` names all its pods, and ``holders`` names those that have devices, exclusive CPUs or NUMA memory.
+    """
 
     taken_at: float
     pods: Collection[PodKey]
@@ -173,7 +180,8 @@ class StateRead(NamedTuple):
 class StateUnavailable(NamedTuple):
     """``ReadState`` has failed.
 
-    ``denials`` are those of a strict ``placement.policy``, which need no state.
+    ``denials`` has the pods that a strict ``placement.policy`` denies. That check does not need the state of
+    the kubelet's managers.
     """
 
     why: Refusal
@@ -187,7 +195,10 @@ class Planned(NamedTuple):
     grants: tuple[Grant, ...]
     denial: Denial | None = None
     name_conflict: bool = False
-    """The last List has a pod of the same name, such as a StatefulSet's previous one. Lists have no UIDs."""
+    """Whether the last List has a pod of the same name, such as the previous pod of a StatefulSet.
+
+    A List has no UIDs, so it cannot tell the two pods apart.
+    """
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,9 +35,12 @@ MAX_UNUSED_TURNS = 2
 ADMISSIONS_SHARE = 0.5
 """A request waits for the admissions of earlier pods for at most this fraction of its time limit."""
 BINDINGS_SHARE = 0.8
-"""After this fraction of its time limit, a request that waits for other shapes is near its deadline."""
+"""A request that waits for pods of another shape is near its deadline after this fraction of its limit."""
 LOOKUP_SHARE = 1 / 15
-"""After this part of ``arrival_seconds``, and then at doubling intervals, an unbound pod is looked up."""
+"""An unbound pod is first looked up at the API server after this fraction of ``arrival_seconds``.
+
+Further lookups follow at doubling intervals.
+"""
 
 
 class Phase(IntEnum):
@@ -76,7 +79,10 @@ class Stopped(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """A turn that was planned on the state ``before``. ``steps`` and their grants are those still to come."""
+    """A pod's turn as it was planned on the state ``before``.
+
+    ``steps`` has only the steps, and within them only the grants, that are still to come.
+    """
 
     turn: Turn
     before: ManagersState
@@ -102,7 +108,7 @@ class Entry:
 
     pod: Pod
     since: float
-    """The time of its request, then that of its plan, and finally that of the response."""
+    """When the pod's request arrived. It is reset when the pod is planned, and again when it is allowed."""
     until: float = inf
     """The deadline of the response, while the request is open."""
     phase: Phase = Phase.WAITING
@@ -110,7 +116,10 @@ class Entry:
     # While the pod is waiting.
     wait: Wait | None = None
     deprioritized: bool = False
-    """A pod of its namespace was denied meanwhile. Pods that do not fit must not starve other namespaces."""
+    """Whether a pod of the same namespace was denied while this pod waited.
+
+    This pod is then planned after the others, so that pods that do not fit cannot starve other namespaces.
+    """
 
     # While the pod is expected.
     plan: Plan | None = None
@@ -126,7 +135,10 @@ class Entry:
         return self.since + share * (self.until - self.since)
 
     def is_allocated(self, before: float = inf) -> bool:
-        """Return whether the kubelet has made all planned calls for this pod, so that Lists have it."""
+        """Return whether the kubelet made all planned calls for this pod before the time ``before``.
+
+        A List that is taken at that time must then include the pod.
+        """
         if self.plan is None or self.plan.steps or self.plan.granted_at is None:
             return False
         return self.plan.granted_at < before and self.phase >= Phase.BOUND and not self.interrupted
@@ -153,7 +165,8 @@ class ReadState:
 class MakePlan(NamedTuple):
     """Plan a pod.
 
-    ``stale`` is topology that may still be withheld for earlier pods. Ends with ``Planned``.
+    ``stale`` is topology that may still be withheld for earlier pods. The job ends with the event
+    ``Planned``.
     """
 
     entry: Entry
@@ -174,9 +187,10 @@ Job = ReadState | MakePlan | ConfirmTopology
 class UnusedTurns:
     """A circuit breaker for a namespace whose pods get turns and are then not bound.
 
-    Each such turn delays the node's other pods, for example if another webhook denies the bindings. The
-    ``count`` expires at ``until``. While the breaker is open, one ``trial_pod`` is allowed without a turn.
-    The namespace's other pods wait until its binding closes the breaker, or until ``trial_until``.
+    Each such turn delays the node's other pods. That happens, for example, if another webhook denies the
+    bindings. ``count`` is the number of such turns in a row, and expires at the time ``until``. While the
+    breaker is open, a single ``trial_pod`` is allowed without a turn. The namespace's other pods wait until
+    the trial pod is bound, which closes the breaker, or until the time ``trial_until``.
     """
 
     count: int
@@ -197,18 +211,21 @@ class Timing:
 
 @dataclass(frozen=True)
 class Queue:
-    """The whole state. Only ``advance`` makes the next one."""
+    """The whole state of the queue. It is immutable, and only ``advance`` creates the next state."""
 
     timing: Timing
 
     # The pods.
     waiting: tuple[Entry, ...] = ()
-    """In the order of their requests."""
+    """The waiting pods, in the order of their requests."""
     expected: tuple[Entry, ...] = ()
-    """In the order of their admissions: the bound pods by their bindings, and then the unbound ones."""
+    """The expected pods, in the order in which the kubelet will admit them.
+
+    The bound pods come first, in the order of their bindings. The unbound pods follow.
+    """
     history: History = field(default_factory=History)
     unused: Mapping[str, UnusedTurns] = field(default_factory=dict)
-    """By namespace."""
+    """The unused turns of each namespace."""
 
     # Planning.
     planning: ManagersState | Stopped = Stopped.IDLE
@@ -221,7 +238,7 @@ class Queue:
     withheld: Withheld = field(default_factory=dict)
     """The topology to withhold now. The daemon publishes it after each event."""
     decided: Step | None = None
-    """The step whose last devices the kubelet has chosen, so that it no longer needs its topology."""
+    """The step for which the kubelet has chosen all devices, so that its topology is no longer needed."""
     progress_at: float = -inf
     """The time of the last Allocate call or admission."""
 
@@ -288,7 +305,7 @@ class Queue:
         return self.unused_turns(pod, now) < MAX_UNUSED_TURNS
 
     def is_blocked(self, entry: Entry, now: float) -> bool:
-        """Return whether the cause of the pod's ``wait`` lasts."""
+        """Return whether the reason for which the pod waits (``Entry.wait``) still applies."""
         if entry.wait is Wait.TOPOLOGY:
             return bool(self.steps) and now < entry.after(ADMISSIONS_SHARE)
         if entry.wait is Wait.CAPACITY and self.listed_at >= entry.since:
@@ -297,7 +314,11 @@ class Queue:
         return entry.wait is not None and bool(self.expected)
 
     def next_to_plan(self, now: float) -> Entry | None:
-        """Return the waiting pod whose place in the order is certain, or else a bound pod without a plan."""
+        """Return the next pod to plan, if there is one.
+
+        Normally that is a waiting pod whose place in the order is certain. While an expected pod lacks a
+        plan, it can only be the first such pod, once that pod is bound.
+        """
         if self.expected and self.state_after is None:
             first = next((one for one in self.expected if one.plan is None), None)
             # The kubelet must still be busy with an earlier step, whose Allocate publishes this pod's
@@ -314,7 +335,11 @@ class Queue:
         return next((one for one in candidates if not self.is_blocked(one, now)), None)
 
     def near_deadline(self, now: float) -> list[Entry]:
-        """Return the pods that are about to run out of time, unless they can be allowed together."""
+        """Return the waiting pods that are about to run out of time.
+
+        The result is empty if they all have the same shape, because they can then be planned and allowed
+        together.
+        """
         late = (one for one in self.waiting if now >= one.after(BINDINGS_SHARE))
         found = [one for one in late if self.gets_turn(one.pod, now) and not self.is_blocked(one, now)]
         return [] if all(same_shape(one.pod, found[0].pod) for one in found) else found
@@ -330,7 +355,7 @@ class Queue:
     def overdue_at(self, entry: Entry) -> float:
         """Return when to give up on an expected pod.
 
-        Each sign of progress by the kubelet restarts its time.
+        Each sign of progress by the kubelet restarts the pod's timeout.
         """
         since = max(entry.since, self.progress_at)
         if entry.phase is Phase.ALLOWED and self.watching:
@@ -351,7 +376,7 @@ class Queue:
     def poll_at(self) -> float:
         """When the next List is due.
 
-        The kubelet limits their rate, so they are quick only while a pod waits.
+        The kubelet limits the rate of List calls, so the short interval is used only while a pod waits.
         """
         if self.polling or not self.expected:
             return inf
