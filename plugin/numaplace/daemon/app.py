@@ -1,6 +1,9 @@
 """The daemon's main loop: starts a ``Node`` for the configuration, and handles signals.
 
-SIGTERM and SIGINT stop the daemon. Its streams end without an empty device list, and its sockets are removed.
+A ``Node`` (``daemon.node``) is the object that runs one configuration; it is not the Kubernetes Node.
+
+SIGTERM and SIGINT stop the daemon. Its ListAndWatch streams end without sending an empty device list, and its
+sockets are removed.
 
 SIGHUP reloads the configuration. An invalid one changes nothing. Strategies, weights, deadlines and resources
 are changed in place. A change of sockets, host roots, the API server or the HTTP address starts a new
@@ -42,7 +45,10 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True)
 class Signals:
-    """The pending signals. Several SIGHUPs during a reload cause one more reload. Stopping has priority."""
+    """The pending signals.
+
+    Several SIGHUPs during a reload cause only one more reload. A signal to stop has priority over a reload.
+    """
 
     stop: asyncio.Event = field(default_factory=asyncio.Event)
     reload: asyncio.Event = field(default_factory=asyncio.Event)
@@ -171,7 +177,10 @@ class _Daemon:
         await former.context.aclose()
 
     async def _reload_in_place(self, serving: _Serving) -> Loaded | None:
-        """Apply reloads in place. Return the first that needs a new node, or ``None`` to stop the daemon."""
+        """Apply reloads to the running node, until a configuration needs a new node.
+
+        Return that configuration, or ``None`` if the daemon must stop.
+        """
         while await self.signals.reload_wanted():
             try:
                 # Read in a thread, so that a hanging file system cannot delay the shutdown.

@@ -16,7 +16,10 @@ MAX_PODS = 128
 
 
 class Arrivals:
-    """Pods that the gate has allowed, and pods that the API server has bound. ``clock`` is in seconds."""
+    """Tracks the pods that the binding gate has allowed, and those that the API server has bound.
+
+    ``clock`` returns seconds.
+    """
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock

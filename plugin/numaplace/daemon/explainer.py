@@ -1,4 +1,7 @@
-"""Runs ``explain_pod`` in one thread at a time, which pauses after each simulated admission."""
+"""Runs ``explain_pod`` in a thread, for one pod at a time.
+
+The thread pauses after each simulated admission, so that it does not slow down the event loop.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +30,8 @@ It may be called in any thread.
 class Explainer:
     """Explains why the kubelet rejects a pod. Call ``capture`` on the event loop to snapshot the node.
 
-    Await ``prepare`` first, with the pod and a timeout in seconds. It reads the inputs that only this pod
-    needs.
+    Await ``prepare`` before ``capture``. It takes the pod and a timeout in seconds, and reads the inputs that
+    are needed only for this pod.
     """
 
     def __init__(
@@ -55,7 +58,7 @@ class Explainer:
     async def denial(self, pod: Pod, within_seconds: float) -> str:
         """Return the explanation for a denied binding.
 
-        It is empty if it takes too long, or if another explanation is in progress.
+        The result is empty if the explanation takes too long, or if another explanation is in progress.
         """
         seconds = min(within_seconds, DENIAL_SECONDS)
         if seconds > 0 and not self._working.locked():

@@ -29,9 +29,10 @@ _IN = "numaplace.daemon.features"
 class Row(Generic[_F]):
     """One feature in the table. ``path`` is ``module:Class``; the class is called with the ``NodeServices``.
 
-    ``needs`` maps further keyword arguments to earlier rows. Each argument is that row's feature, or ``None``
-    if it is off. With ``api_server``, the feature is off without an API server, and otherwise gets the
-    argument ``cluster``.
+    ``enabled`` says whether a configuration turns the feature on. ``needs`` maps the names of further keyword
+    arguments to earlier rows. The value of each such argument is that row's feature, or ``None`` if that
+    feature is off. If ``api_server`` is true, the feature runs only when the daemon uses an API server, and
+    it gets the additional argument ``cluster``.
     """
 
     path: str
@@ -100,7 +101,10 @@ def import_features(config: Config) -> None:
 
 
 class Features:
-    """The features of one node. ``arguments`` has a feature's dependencies that outlive the node."""
+    """The features of one node.
+
+    ``arguments`` has further keyword arguments for a row's feature. They are objects that outlive the node.
+    """
 
     def __init__(self, services: NodeServices, arguments: Mapping[Row[Any], Mapping[str, object]]) -> None:
         self._built: dict[Row[Any], Any] = {}

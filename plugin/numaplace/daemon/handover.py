@@ -1,11 +1,14 @@
 """Passes the node from one daemon to the next, so that the kubelet always has an endpoint to call.
 
-Each resource, the relay, NRI, the fit labels and NodeResourceTopology have three lock files. Daemons that
-share none of these parts run side by side, and an observing daemon locks none of them.
+Each resource has three lock files, and so has each of these parts: the relay, NRI, the fit labels and
+NodeResourceTopology. Two daemons that have no resource or part in common run side by side. A daemon that only
+observes the node takes none of these locks.
 
-- ``serve``: to register with the kubelet, steer, connect to NRI, and write Events and NodeResourceTopology.
-- ``own``: to connect to vendors' plugins and write ``relay.json``. A daemon releases it last.
-- ``next``: shared by the daemons that wait, until they have registered.
+- ``serve`` allows a daemon to register with the kubelet, steer, connect to NRI, and write Events and
+  NodeResourceTopology.
+- ``own`` allows it to connect to vendors' plugins and write ``relay.json``. In a handover, the old daemon
+  releases this lock last.
+- ``next`` is a shared lock. Each daemon that waits to take over holds it until it has registered.
 
     old daemon                                     new daemon
                                                    locks next, is ready, waits for serve
@@ -15,11 +18,12 @@ share none of these parts run side by side, and an observing daemon locks none o
     ends its streams to the kubelet, exits
 
 Before kubelet 1.37, a plugin that numaplace has attached to must be watched for its exit
-(``core.attaching``). Each daemon that attaches, or finds a record of attaching, therefore holds the shared
-lock ``watch`` until it exits. That tells the old daemon whether the new one will watch the plugins; version
-0.6.0 does not.
+(``core.attaching``). Each daemon that attaches, or finds a record that an earlier daemon attached, therefore
+holds the shared lock ``watch`` until it exits. That lock tells the old daemon whether the new daemon will
+watch the plugins. numaplace 0.6.0 does not watch them.
 
-Version 0.1 takes no locks, so a daemon also waits while another one listens on a socket of its parts.
+numaplace 0.1 takes no locks. So a daemon also waits while another daemon listens on a socket of one of its
+resources or of the relay.
 """
 
 from __future__ import annotations
@@ -47,11 +51,12 @@ POLL_SECONDS = 0.02
 SUCCESSOR_SECONDS = 5.0
 """How long the old daemon waits for the new one to register."""
 CALLS_SECONDS = 3.0
-"""How long it then waits for its calls in flight."""
+"""How long the old daemon then waits for its calls in flight."""
 RECONNECT_SECONDS = 2.0
-"""How long its streams stay open while the new daemon connects to vendors' plugins, some of which restart.
+"""How long the old daemon keeps its streams open while the new daemon connects to vendors' plugins.
 
-When a stream ends, kubelets before 1.37 disconnect the newest endpoint, and cancel the calls that wait there.
+Some plugins restart at that point. When a stream ends, kubelets before 1.37 disconnect the newest endpoint,
+and cancel the calls that wait there.
 """
 CHECK_SECONDS = 10.0
 """The interval at which a serving daemon renews locks that are missing, or whose files were deleted."""
@@ -124,7 +129,10 @@ class Handover:
         self.problem = ""
 
     def begin(self, config: Config) -> bool:
-        """Try to take the locks; return whether this daemon may serve the configuration. Retry if not."""
+        """Try to take the locks; return whether this daemon may serve the configuration.
+
+        If it may not, the caller must call this method again later.
+        """
         self._parts = _Parts.of(config)
         if config.relay.attach or record_files(self._parts.directory):
             with suppress(OSError):

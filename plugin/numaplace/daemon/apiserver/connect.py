@@ -64,7 +64,10 @@ def connect_cluster(
 
 @asynccontextmanager
 async def _importing(registered: Callable[[], bool]) -> AsyncIterator[None]:
-    """Delay the import until the resources have registered: its thread would slow down the event loop."""
+    """Delay the import of the API client until the resources have registered with the kubelet.
+
+    The import runs in a thread, which would slow down the event loop during the registration.
+    """
     clock = asyncio.get_running_loop().time
     deadline = clock() + REGISTRATION_SECONDS
     while not registered() and clock() < deadline:  # noqa: ASYNC110 - once in the life of a process

@@ -1,8 +1,9 @@
-"""Knows the extended resources in the Node's status, so that explanations do not call them missing.
+"""Reads the extended resources in the Node's status, so that explanations do not report them as missing.
 
-A controller can write such a resource there at any time, without a device plugin. For example, KubeVirt's
-bridge-marker adds ``bridge.network.kubevirt.io/br1``, which PodResources never shows. The daemon may not
-watch Nodes, and polling would load the API server for nothing, so it reads its Node before an explanation.
+A controller can write such a resource into the status at any time, without a device plugin. For example,
+KubeVirt's bridge-marker adds ``bridge.network.kubevirt.io/br1``, which PodResources never shows. The daemon
+has no permission to watch Nodes, and polling would load the API server for nothing. So the daemon reads its
+Node just before it explains why a pod is rejected.
 """
 
 from __future__ import annotations
@@ -17,14 +18,17 @@ from numaplace.core.model.podresources import Allocatable
 from numaplace.util.errors import PeerError
 
 FRESH_SECONDS = 2.0
-"""A burst of explanations shares one request."""
+"""The amounts count as fresh for this long, so that a burst of explanations shares one request."""
 WAIT_SECONDS = 1.0
-"""After this time, callers go on with the previous amounts."""
+"""A caller waits at most this long for the request, and then continues with the previous amounts."""
 REQUEST_SECONDS = 10.0
 
 
 class NodeResources:
-    """``fetch`` returns the allocatable amounts, or raises ``PeerError``. ``clock`` is monotonic."""
+    """Caches the allocatable amounts of the Node's extended resources that no device plugin serves.
+
+    ``fetch`` returns the allocatable amounts, or raises ``PeerError``. ``clock`` is monotonic.
+    """
 
     def __init__(self, fetch: Callable[[], Awaitable[Amounts]], clock: Callable[[], float]) -> None:
         self._fetch = fetch
@@ -40,17 +44,20 @@ class NodeResources:
         return {name: amount for name, amount in self._amounts.items() if name not in self._of_plugins}
 
     def listed(self, allocatable: Allocatable) -> None:
-        """Exclude the resources of device plugins for good.
+        """Record the resources that device plugins serve, and exclude them from ``amounts`` permanently.
 
-        After a plugin's exit, the Node keeps its amount for up to 10 seconds. The kubelet rejects the pods
-        that are scheduled meanwhile, and their cause is the missing device.
+        After a plugin exits, the Node's status keeps its amount for up to 10 seconds. The kubelet rejects the
+        pods that are scheduled in that time, and their explanation must name the missing device as the cause.
         """
         if allocatable is not self._allocatable:
             self._allocatable = allocatable
             self._of_plugins.update(block.resource for block in allocatable.devices)
 
     async def refresh(self, within_seconds: float = math.inf) -> None:
-        """Update ``amounts`` unless they are fresh. A slow request goes on, for the next caller."""
+        """Update ``amounts`` unless they are fresh.
+
+        If the request is too slow, it continues in the background, and the next caller gets its result.
+        """
         now = self._clock()
         if self._request is None or (self._request.done() and now >= self._requested_at + FRESH_SECONDS):
             self._request, self._requested_at = asyncio.create_task(self._read()), now

@@ -1,7 +1,7 @@
 """Converts the entries of ResourceSlices to devices: one for each card, with its NUMA node and PCI path.
 
-A card's partitions are separate entries that overlap, so entries with the same PCI address or counter set
-are one device.
+A *card* is a physical device, such as a GPU. Its partitions are separate entries that overlap, so all entries
+with the same PCI address or the same counter set become one device.
 """
 
 from __future__ import annotations

@@ -127,7 +127,10 @@ class ClaimTracker(Feature):
         )
 
     def after_list(self, state: NodeState) -> None:
-        """Record the resources that device plugins serve. The scheduler prefers those to a DeviceClass."""
+        """Record the resources that device plugins serve.
+
+        If a DeviceClass has the same extended resource name, the scheduler prefers the plugin's devices.
+        """
         snapshot = self._node.now.snapshot() if self._cards else None
         states = snapshot.device_states if snapshot else {}
         served = frozenset(name for name, state in states.items() if state.table.healthy or state.in_use)
@@ -187,7 +190,11 @@ class ClaimTracker(Feature):
                 await self._claims_due.wait()
 
     async def _read_claims_of(self, pod: Pod) -> None:
-        """Read a few claims at a time, and only one after a failure, so that no pod delays others much."""
+        """Read the pod's claims, and retry until all are read.
+
+        A few claims are read at a time, and only one at a time after a failure. So one pod cannot delay the
+        reads for other pods much.
+        """
         backoff = Backoff(first_seconds=0.2, longest_seconds=60.0, chance=random.random)
         unread = [key for key in _claim_keys(pod) if not isinstance(self._allocations.get(key), Allocation)]
         count = PARALLEL_REQUESTS
@@ -202,7 +209,10 @@ class ClaimTracker(Feature):
                 await asyncio.sleep(retry_after_seconds(error) + pause)
 
     async def _read_claim(self, pod: Pod, key: ClaimKey) -> PeerError | None:
-        """Store the allocation, or the reason why there is none; return the error in that case."""
+        """Read a claim, and store its allocation or the reason why it has none.
+
+        Return ``None`` if an allocation was stored, and otherwise the error.
+        """
         found: Allocation | str
         failure, code = None, OK
         try:

@@ -11,7 +11,10 @@ from numaplace.daemon.features.dra.cards import Card
 from numaplace.daemon.features.dra.objects import DeviceClass, DeviceKey, SliceDevice
 
 MAX_ORDERS = 4 * MAX_RESOURCES
-"""Bounds the work for the fit labels on the event loop. A node with this many already lacks some labels."""
+"""Bounds the work that computing the fit labels (``core.scheduling.labels``) does on the event loop.
+
+A node with this many device orders already exceeds the limit on labels, so that some are omitted.
+"""
 
 
 def first_fit_orders(
@@ -19,9 +22,10 @@ def first_fit_orders(
 ) -> dict[ResourceName, tuple[ClaimedDevice, ...]]:
     """Return each class's untainted devices, under each resource name by which a pod can request the class.
 
-    The order follows ``GatherPools`` of the scheduler's allocator: by driver and pool, and within a pool as
-    in ``entries``, by the slice's name and the position in it. A class of partitions or shared devices is
-    left out, because a card that is in use may or may not serve another request.
+    The order follows ``GatherPools`` of the scheduler's allocator. Devices are sorted by driver and pool.
+    Within a pool they keep the order of ``entries``, which is by the slice's name and then by the position in
+    the slice. A class that selects partitions or shared devices is left out, because a card that is in use
+    may or may not be able to serve another request.
     """
     ordered = sorted((entry for entry in entries if not entry.tainted), key=lambda entry: entry.key[:2])
     orders: dict[ResourceName, tuple[ClaimedDevice, ...]] = {}

@@ -33,7 +33,7 @@ _ADDRESSES = ("{driver}/parentPciAddr", f"{_STANDARD}/pciBusID", "{driver}/pciAd
 _NUMA_NODES = (f"{_STANDARD}/numaNode", "{driver}/numaNode", "{driver}/numa", "{driver}/numaNodeID",
                "dra.net/numaNode")  # fmt: skip
 
-# Estimates of CPython's memory overhead, rounded up. That of a device includes its ``Card``.
+# Estimates of CPython's memory overhead, rounded up. The estimate for a device includes its ``Card``.
 _OBJECT_BYTES, _DEVICE_BYTES, _TEXT_BYTES = 512, 768, 64
 
 _TEXT = r"""(?:"[^"\\]*"|'[^'\\]*')"""
@@ -57,7 +57,7 @@ class _Attribute(msgspec.Struct):
 
     @property
     def value(self) -> Value | None:
-        # Of a list of NUMA nodes, the first is the device's own (KEP-6072).
+        # If the attribute is a list of NUMA nodes, the first entry is the device's own NUMA node (KEP-6072).
         for value in (self.number, self.flag, self.string):
             if value is not None:
                 return value
@@ -209,7 +209,10 @@ class DeviceClass:
 
 @dataclass(frozen=True, slots=True)
 class Allocation:
-    """A claim's devices, each with the name of its request. ``local``: at least one is on this node."""
+    """A claim's devices, each with the name of its request.
+
+    ``local`` is true if at least one of the devices is on this node.
+    """
 
     results: tuple[tuple[str, DeviceKey], ...]
     local: bool

@@ -1,4 +1,8 @@
-"""Reports claimed devices. Without an API server, it reports the unlocated claims in PodResources."""
+"""Reports the devices that pods have claimed through DRA.
+
+Without an API server, the devices cannot be located. The report then says, for the claims that PodResources
+lists, that their NUMA nodes are unknown.
+"""
 
 from __future__ import annotations
 

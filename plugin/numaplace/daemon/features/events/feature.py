@@ -25,7 +25,7 @@ class Steering(Protocol):
 
 
 class Relay(Protocol):
-    """Names the resources whose devices numaplace should choose and does not, with the reasons."""
+    """Names the resources whose devices numaplace is configured to choose but does not, with the reasons."""
 
     def not_chosen(self) -> Mapping[ResourceName, str]: ...
 

@@ -36,7 +36,10 @@ MAX_IDS = 4
 
 
 class Answers:
-    """The latest responses to GetPreferredAllocation, by resource and ids, until a List shows their pod."""
+    """Remembers the latest responses to GetPreferredAllocation, until a PodResources List shows their pod.
+
+    A response is looked up by its resource and device ids.
+    """
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
@@ -53,7 +56,10 @@ class Answers:
 
 
 Steered = Callable[[ResourceName, Collection[DeviceId], int], str]
-"""Takes a resource, device ids and their NUMA mask. Describes steering's effect, or returns ""."""
+"""Takes a resource, device ids and their NUMA mask, and returns how steering affected the choice.
+
+The result is empty if steering had no effect.
+"""
 
 
 PairsOf = Callable[[ContainerUse], Sequence[Pair]]
@@ -75,9 +81,10 @@ def notes_of(
 ) -> Iterator[Note]:
     """Yield the Events of a pod's containers.
 
-    A container gets one if it has devices of the resources ``ours``, or has any devices and is *split*: it
-    spans more NUMA nodes than it needs. ``not_chosen`` has the resources whose devices numaplace should have
-    chosen and did not, with the reasons. Their containers get a warning.
+    A container gets an Event if it has devices of the resources ``ours``, which numaplace serves. It also
+    gets an Event if it has any devices and is *split*, that is, spans more NUMA nodes than it needs.
+    ``not_chosen`` has the resources whose devices numaplace should have chosen but did not, with the reasons.
+    A container with such devices gets a warning.
     """
     ours = set(ours).difference(not_chosen)
     by_container = {split.container.name: split for split in splits}
@@ -140,7 +147,10 @@ def _not_placed_text(causes: Mapping[ResourceName, str]) -> str:
 
 
 def _blocks(container: ContainerUse) -> list[DeviceBlock]:
-    """Return one block for each resource, sorted by name. A List has one for each set of NUMA nodes."""
+    """Return one block for each resource, sorted by name.
+
+    A PodResources List, in contrast, has a separate block for each set of NUMA nodes.
+    """
     held = ids_by_resource(container.devices)
     return [DeviceBlock(name, tuple(sorted(ids))) for name, ids in sorted(held.items())]
 
@@ -167,7 +177,11 @@ def _reasons(
     answers: Answers,
     steered: Steered,
 ) -> list[str]:
-    """Return a sentence for each resource. Paired resources share that of the one that decided."""
+    """Return a sentence for each resource that says why its devices were chosen.
+
+    Resources whose devices are paired, such as GPUs and NICs, share one sentence. It gives the reason of the
+    resource that decided the NUMA nodes.
+    """
     paired = {one for pair in pairs for one in pair.ids}
     sentences, of_pairs = [], []
     for block in blocks:

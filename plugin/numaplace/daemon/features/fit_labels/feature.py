@@ -47,9 +47,9 @@ class Gate(Protocol):
 class LabelTimes:
     """Durations in seconds.
 
-    ``write`` is the shortest pause between two writes, and ``compute`` between two computations. The Node is
-    read about every ``verify`` seconds, to undo changes by other clients. ``remove`` limits how long removing
-    the labels may delay a shutdown or handover.
+    ``write`` is the shortest pause between two writes, and ``compute`` is the shortest pause between two
+    computations. The Node is read about every ``verify`` seconds, to undo changes by other clients.
+    ``remove`` limits how long removing the labels may delay a shutdown or handover.
     """
 
     write: float = 1.0
@@ -146,7 +146,7 @@ class FitLabelsFeature(Feature):
                     await self._changed.wait()
 
     async def _sync(self) -> bool:
-        """Write the labels if they have changed; return whether they had."""
+        """Write the labels if they differ from those on the Node; return whether they were written."""
         services, cluster, times = self.services, self._cluster, self._times
         if services.clock() >= self._verify_at:
             self._record_node_labels(await fetch_labels(cluster.client, cluster.node_name))

@@ -107,7 +107,8 @@ class _StoredObject(msgspec.Struct):
 class NodeResourceTopology:
     """Writes the object of one node. ``wall`` returns the current time, with a time zone.
 
-    With ``find_node_uid``, the Node becomes the object's owner, so that both are deleted together.
+    If ``find_node_uid`` is given, the Node becomes the object's owner, so that the object is deleted with the
+    Node.
     """
 
     client: ApiClient
@@ -141,7 +142,8 @@ class NodeResourceTopology:
                 raise
             now = await self._fetch()
             if now is not None and now.has(fields):
-                # The write has succeeded: the client repeats a request whose response was lost.
+                # The write has succeeded after all. The API client repeats a request whose response was lost,
+                # and the repetition caused this error.
                 self._present = now
                 return
             if now is not None and not (present is not None and now.has(_fields_of(present))):
@@ -160,7 +162,10 @@ class NodeResourceTopology:
             raise
 
     async def _find_owner(self) -> None:
-        """Read the Node's UID. A deleted Node stays the owner, so that a new object is deleted as well."""
+        """Read the UID of the Node that is to own the object.
+
+        If the Node has been deleted, its old UID is kept, so that a newly created object is deleted as well.
+        """
         if self.find_node_uid is None:
             return
         try:

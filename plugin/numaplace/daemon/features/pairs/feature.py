@@ -1,7 +1,7 @@
 """Finds the kind and the PCI path of devices that vendors' plugins list without them.
 
-It does not matter whether a plugin registers with numaplace or with the kubelet, because the device ids lead
-to the PCI functions.
+It does not matter whether a plugin registers with numaplace or with the kubelet, because the PCI functions
+are found from the device ids.
 """
 
 from __future__ import annotations
@@ -100,7 +100,8 @@ class PairsFeature(Feature):
         directories = (config.kubelet.device_plugin_directory, config.relay.directory)
         located = await self._look_up(partial(_locate, self._roots, described, directories))
         if described != _without_pci_paths(self._node_state.now):
-            # The devices have changed during the lookup. This result would overwrite the new ones' positions.
+            # The devices have changed during the lookup. Discard the result, which would overwrite the
+            # positions of the new devices.
             self._due.set()
             return
         self._known = described

@@ -1,4 +1,7 @@
-"""Verifies cpuset updates in the containers' cgroups, because the runtime reports no lost or failed one."""
+"""Verifies cpuset updates in the containers' cgroups.
+
+That is needed because the runtime does not report an update that has failed or was lost.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from numaplace.util.threads import in_thread
 
 
 async def other_cpus(containers: Iterable[Running], *, sysfs: Path, all_cpus: str) -> Mapping[str, str]:
-    """Return, by container id, the CPUs of each cgroup that lacks the intended cpuset.
+    """Return the actual CPUs of each container whose cgroup differs from the intended cpuset, by its id.
 
     Containers whose cgroup cannot be read are skipped.
     """

@@ -31,8 +31,8 @@ _WORKLOAD = "target.workload.openshift.io/"
 class ReportedContainers:
     """The runtime's containers, divided by how current their resources are.
 
-    Those in ``now`` have their current resources. For those in ``old``, only the resources at creation are
-    known.
+    The containers in ``now`` have their current resources. For the containers in ``old``, only the resources
+    that they were created with are known.
     """
 
     now: Sequence[Container]
@@ -62,9 +62,10 @@ def _read_cgroups(sysfs: Path, containers: Sequence[Container]) -> ReportedConta
 def _with_cgroup_limits(container: Container, now: Limits) -> Resources:
     """Return a container's resources, updated from its cgroup.
 
-    The kernel does not store the CPU shares exactly, so they are derived. If the request equalled the limit
-    at creation, it still does, because a resize cannot change a pod's QoS class. If the quota was removed for
-    exclusive CPUs, the limit is the number of those CPUs.
+    The kernel does not store the CPU shares exactly, so they are derived from the CPU limit. If the CPU
+    request equalled the limit when the container was created, it still does, because a resize cannot change a
+    pod's QoS class. If the CFS quota was removed because the container has exclusive CPUs, the limit is the
+    number of those CPUs.
     """
     created = container.resources
     shares, quota, period = created.cpu_shares, now.cpu_quota, now.cpu_period
@@ -92,8 +93,8 @@ def since_creation(reported: ReportedContainers) -> list[Container]:
     """Return all containers, with a best guess of the exclusive CPUs of those whose cgroup is unreadable.
 
     Such a container may have released CPUs since its creation, and newer containers may have got them. So it
-    keeps only those of its original CPUs that no other container is known to have, and no newer one was
-    created with.
+    keeps one of its original CPUs only if no other container is known to have that CPU now, and no newer
+    container was created with it.
     """
     found = list(reported.now)
     taken = frozenset[int]().union(

@@ -32,9 +32,10 @@ from numaplace.daemon.preference.decider import ClaimSource
 from numaplace.util.errors import PeerError
 
 LIST_SECONDS = 0.4
-"""The wait for a List and for claims. A response to the runtime may take one second in total.
+"""How long to wait for a PodResources List and for claims.
 
-After this time, the response uses the last known state.
+A response to the runtime may take one second in total. If this wait times out, the response uses the last
+known state.
 """
 
 CHECKPOINT_SECONDS = 0.2
@@ -92,7 +93,7 @@ class DeviceNodes:
         """Read the devices that these containers hold; return whether the kubelet has reported them.
 
         Most containers have no devices. So unless ``always`` is set, a new List is requested only if the last
-        one may lack some. This takes at most ``LIST_SECONDS`` plus ``CHECKPOINT_SECONDS``.
+        List may lack some devices. This takes at most ``LIST_SECONDS`` plus ``CHECKPOINT_SECONDS``.
         """
         is_listed = False
         with suppress(TimeoutError):
@@ -140,7 +141,11 @@ class DeviceNodes:
         return bool(spec and spec.claims) or key in state.claims.unknown(state.listed.entries.get(key, ()))
 
     def for_plan(self, spec: requested.Pod) -> tuple[Devices, HeldDevices]:
-        """Return the devices for ``core.pinning.plan``: those of the pod's resources, and those it holds."""
+        """Return the inputs of ``core.pinning.plan``.
+
+        These are all devices of the resources that the pod uses, and the devices that each of its containers
+        already holds.
+        """
         state = self._node.now
         blocks = {name: found for (uid, name), found in self._in_checkpoint.items() if uid == spec.uid}
         for use in state.listed.entries.get(spec.key, ()):

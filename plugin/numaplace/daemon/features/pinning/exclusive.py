@@ -55,7 +55,10 @@ WAIT_SECONDS = 0.6
 """The total time for which one response may wait for the kubelet and the API server."""
 SPEC_SECONDS = 0.2
 SYNCHRONIZE_SECONDS = 0.8
-"""The time budget of Synchronize. After it, the remaining containers get CPUs without a full plan."""
+"""The time budget of NRI's Synchronize call.
+
+Once it is used up, the remaining containers get their CPUs without a full plan (``core.pinning.plan``).
+"""
 TICK_SECONDS = 0.5
 LIST_OFTEN_SECONDS = 10.0
 """For this long after a pod's last process has exited, each tick requests a PodResources List."""
@@ -67,8 +70,11 @@ READ_SECONDS = 5.0
 class ExclusiveCpus(Plugin):
     """The NRI plugin. The runtime's calls do not overlap, but ``reconcile`` runs between their awaits.
 
-    ``sysfs`` is the host's sysfs. While ``others_pin`` returns a reason, the kubelet manages cpusets and this
-    plugin changes nothing. ``required`` is ``nri.requireExclusiveCPUs``.
+    ``sysfs`` is the path of the host's sysfs. While ``others_pin`` returns a reason, the kubelet manages
+    cpusets and this plugin changes nothing. ``required`` is the setting ``nri.requireExclusiveCPUs``.
+
+    A holding is *foreign* if another component has set the container's cpuset. A pod is *idle* if it has a
+    holding but no running container.
     """
 
     def __init__(
@@ -178,8 +184,8 @@ class ExclusiveCpus(Plugin):
         await in_slices(self._restoring(pods, found, until_seconds=until_seconds))
         old = {container.id for container in reported.old}
         for running in self._running.by_id.values():
-            # containerd reports the last cpuset that it was sent. If it or numaplace exited just then, the
-            # kernel may have another one, so the cpuset is sent again.
+            # containerd reports the last cpuset that it was sent. If containerd or numaplace exited during
+            # that update, the kernel may have a different cpuset. So the cpuset is sent again.
             if running.cpus or running.id in old:
                 running.cpus = UNKNOWN
             if running.id in old and self._allocator.settings.pin_memory:
@@ -191,13 +197,15 @@ class ExclusiveCpus(Plugin):
         if former is not None and not former.started:
             self._starts.recreated(former.key)
         self.holdings.lives.runs_in(pod)
-        # Record the container first. If this response is late, the next one then corrects its cpuset.
+        # Record the container first. If this response arrives too late, the next response then corrects the
+        # container's cpuset.
         running = self._running.add(pod, container)
         if self._others_pin():
             if running.cpus:
                 self._hold_foreign(running)
             return Created()
-        # The runtime fails a creation whose response updates the container itself.
+        # The runtime fails the creation if the response has an update for the new container itself. A frozen
+        # container gets no updates.
         running.frozen = True
         try:
             adjustment = await self._create(running, container)
@@ -211,8 +219,8 @@ class ExclusiveCpus(Plugin):
         finally:
             running.frozen = False
         if self._starts.is_given_up(running.key) and not running.cpus:
-            # This container has repeatedly failed to start. A cpuset that the kernel rejects fails a start,
-            # but not an update, so it is sent after the start.
+            # This container has repeatedly failed to start. If the kernel rejects a cpuset, a start fails,
+            # whereas a running container survives the failed update. So the cpuset is sent after the start.
             running.frozen = True
         elif running.cpus:
             # Another numaplace daemon has set this cpuset. The next update corrects it.
@@ -287,7 +295,8 @@ class ExclusiveCpus(Plugin):
     ) -> Sequence[Update]:
         """Apply an in-place resize.
 
-        Exclusive CPUs are added to, or taken from, the container's current ones.
+        A container that grows keeps its current exclusive CPUs and gets more. A container that shrinks keeps
+        a part of them.
         """
         running = self._running.by_id.get(container.id)
         if running is None:
@@ -496,9 +505,9 @@ class ExclusiveCpus(Plugin):
     def _effective(self) -> Ledger:
         """Return the ledger that cpusets follow.
 
-        If the runtime accepts no unsolicited updates, numaplace cannot widen the shared pool when a pod ends.
-        So the CPUs of pods without a container are lent to the pool at once. No other container gets them
-        exclusively.
+        If the runtime does not accept unsolicited updates, numaplace cannot widen the shared pool when a pod
+        ends. So as soon as a pod has no container left, its CPUs are lent to the shared pool. They stay
+        reserved in the real ledger, so no other container gets them exclusively.
         """
         if not self._lends:
             return self.ledger

@@ -41,7 +41,7 @@ LONGEST_PAUSE_SECONDS = 30.0
 CONNECT_SECONDS = 3.0
 """How long the first registration of devices waits for the container runtime."""
 LOOKUP_SECONDS = 0.5
-"""The part of that time for reading the kubelet's configz. It is enough on a responsive network."""
+"""The part of ``CONNECT_SECONDS`` for reading the kubelet's configz. It is enough on a responsive network."""
 KUBELET_SECONDS = 15.0
 """The interval for checking whether the kubelet pins CPUs. A change counts after two checks in a row."""
 
@@ -169,7 +169,10 @@ class PinningFeature(Feature):
                 connection.cancel()
 
     async def _configure_plugin(self, host: HostState) -> bool:
-        """Create the plugin, or update it for a changed host. Return false if the settings do not fit."""
+        """Create the plugin, or update it for a changed host.
+
+        Return false if the pinning settings are invalid for this host.
+        """
         config, services, sysfs = self._config, self.services, self._config.host.sysfs
         if config.nri.mode is NriMode.FOLLOW:
             if isinstance(self._plugin, FollowDevices):
@@ -229,7 +232,10 @@ class PinningFeature(Feature):
 
     @property
     def planner(self) -> Planner | None:
-        """Reserves CPUs during GetPreferredAllocation; ``None`` unless numaplace manages the CPUs."""
+        """The planner that reserves CPUs during GetPreferredAllocation.
+
+        It is ``None`` unless numaplace manages the CPUs.
+        """
         plugin = self._plugin
         return plugin.holdings if isinstance(plugin, ExclusiveCpus) and not self._others_pin() else None
 

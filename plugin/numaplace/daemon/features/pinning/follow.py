@@ -1,4 +1,4 @@
-"""Mode ``follow``: pins containers with devices to their devices' NUMA nodes, and changes no others.
+"""Mode ``follow``: pins containers to the NUMA nodes of their devices, and leaves other containers alone.
 
 ``core.pinning.follow`` decides. This module applies its decisions to the events of the container runtime.
 """
@@ -108,7 +108,7 @@ class FollowDevices(Plugin):
             elif ANNOTATION in container.annotations and container.resources.cpus:
                 # The container still has the shared pool of mode ``exclusive``. Give it all CPUs again.
                 updates.append(Update(container.id, ranges(self._host.all_cpus)))
-        # A container that loses its CPUs from mode ``exclusive`` gets its CFS quota back.
+        # A container that loses the exclusive CPUs that mode ``exclusive`` gave it gets its CFS quota back.
         lifted = {one.id: limit_quota(one.resources) for _, one in found if one.resources.cpu_quota < 0}
         return [
             Update(update.container_id, update.cpus, update.mems, lifted.get(update.container_id, 0))
@@ -121,7 +121,8 @@ class FollowDevices(Plugin):
         """Return the containers, with numaplace's annotation on exactly those whose cpuset it has set.
 
         Mode ``exclusive`` also sets cpusets through updates, which leave no annotation. So if any container
-        shows that this mode ran last, every cpuset counts as numaplace's, unless it is marked as foreign.
+        shows that mode ``exclusive`` ran last, every cpuset counts as numaplace's, unless its annotation
+        marks it as *foreign*, that is, as set by another component.
         """
         kubelet_pins = self._kubelet_pins()
         after_exclusive = any(self._shows_exclusive_mode(*pair) for pair in found)
@@ -146,7 +147,10 @@ class FollowDevices(Plugin):
         self._push = push
 
     def change_host(self, host: Host) -> None:
-        """Give each pinned container the CPUs that its NUMA nodes have now, or all CPUs if they have none."""
+        """Give each pinned container the CPUs that its NUMA nodes have now.
+
+        If those NUMA nodes have no CPUs left, the container gets all CPUs of the host.
+        """
         self._host, updates = host, []
         for id_, follower in [*self._followers.items()]:
             previous = follower.pinned

@@ -109,8 +109,8 @@ class Holdings:
     ) -> int:
         """Reserve a pod's CPUs and memory while its devices are chosen; return the container's NUMA mask.
 
-        The mask is 0 for no preference. ``fit`` plans again when the container is created. Raises
-        ``PodRefusedError`` if a strict policy cannot align the pod.
+        The mask is 0 if there is no preference. ``fit`` plans again when the container is created. Raises
+        ``PodRefusedError`` if a strict ``placement.policy`` cannot align the pod.
         """
         if not needs_plan(self.allocator, pod):
             return 0
@@ -186,7 +186,8 @@ class Holdings:
     ) -> None:
         """Give the container the CPUs and memory that its spec entitles it to, and report any shortfall.
 
-        With ``may_fail``, missing CPUs raise ``PodRefusedError`` and leave the ledger unchanged.
+        If ``may_fail`` is true and the container cannot get its exclusive CPUs, this raises
+        ``PodRefusedError`` and leaves the ledger unchanged.
         """
         before, name = self.ledger, running.name
         holding = before.holdings.get(running.key)

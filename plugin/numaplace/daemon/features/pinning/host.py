@@ -1,4 +1,7 @@
-"""Reads the inputs of pinning, and notices when they change: CPUs, memory, cgroup, kubelet reservation."""
+"""Reads the host's properties that pinning depends on, so that changes to them can be noticed.
+
+These are the CPUs, the memory, the limits of the pods' cgroup, and the CPUs that the kubelet reserves.
+"""
 
 from __future__ import annotations
 

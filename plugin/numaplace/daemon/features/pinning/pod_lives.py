@@ -17,7 +17,10 @@ from numaplace.daemon.features.pinning.running import RunningContainers
 from numaplace.daemon.features.pinning.specs import known_spec
 
 KEPT_SECONDS = 300.0
-"""A reservation expires if none of the pod's containers is created by then. Image pulls can be slow."""
+"""A planned pod's reservation expires if none of its containers is created within this time.
+
+The time is long because image pulls can be slow.
+"""
 
 
 @dataclass(slots=True)
@@ -37,11 +40,14 @@ class _Life:
 class PodLives:
     """Tracks the pods that are planned or have had a container, until they have ended.
 
-    A pod without a running process has ended if
+    A pod is *planned* if CPUs or memory were reserved for it while its devices were chosen.
 
-    - a PodResources List that is newer than the pod does not show it;
-    - a later pod has its name, because a List shows no UIDs; or
-    - its sandbox has stopped and no spec says that it is active: kubelets before 1.34 list terminated pods.
+    A pod without a running process has ended in any of these cases:
+
+    - A PodResources List that is newer than the pod does not show it.
+    - A later pod has the same name. A List shows no UIDs, so it cannot reveal this case.
+    - Its sandbox has stopped, and no spec says that it is active. This case is needed because kubelets before
+      1.34 also list terminated pods.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -75,7 +81,10 @@ class PodLives:
             self._lives[uid] = _Life((sandbox.namespace, sandbox.name), self._clock(), sandbox)
 
     def _supersede(self, uid: PodUid, key: PodKey) -> None:
-        """Record the current UID of a pod name. A static pod is planned under its mirror pod's UID."""
+        """Record the current UID of a pod name, and mark the previous pod of that name as superseded.
+
+        A static pod is planned under its mirror pod's UID, so its own UID later supersedes that one.
+        """
         if (former := self._latest.get(key, uid)) != uid:
             self._lives[former].superseded = True
         self._latest[key] = uid
@@ -124,7 +133,7 @@ class PodLives:
                 del self._latest[key]
 
     def _is_complete(self, entries: Entries, running: RunningContainers) -> bool:
-        """Return false if the List lacks pods that still run, as that of a starting kubelet does."""
+        """Return false if the List lacks pods that still run. A kubelet that is starting sends such Lists."""
         if entries is not self._last_complete:
             lost = self._last_complete.keys() - entries.keys()
             if lost and not lost.isdisjoint(running.started_pods.values()):

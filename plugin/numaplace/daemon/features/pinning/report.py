@@ -51,8 +51,8 @@ class PinnedContainer:
 class NriReport:
     """Logs and counts the events of the NRI connection (``Observer``) and of the plugin.
 
-    ``runtime`` is the connected container runtime. Without one, ``trouble`` is the reason. ``send`` queues an
-    Event.
+    ``runtime`` is the connected container runtime. If no runtime is connected, ``trouble`` says why. ``send``
+    queues an Event.
     """
 
     def __init__(
@@ -82,9 +82,10 @@ class NriReport:
         self.runtime: Runtime | None = None
         self.trouble = "no connection attempt yet"
         self.settled = asyncio.Event()
-        """Set when registration need not wait for NRI any longer.
+        """Set when the registration of devices with the kubelet need not wait for NRI any longer.
 
-        That is at the first connection, or if the settings rule one out, or the kubelet's settings are late.
+        That happens at the first connection to the runtime. It also happens if the settings rule out a
+        connection, or if reading the kubelet's settings takes too long.
         """
 
     def connected(self, runtime: Runtime) -> None:

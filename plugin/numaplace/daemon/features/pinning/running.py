@@ -33,8 +33,9 @@ class Running:
     - ``container`` has the limits that the kubelet has set.
     - ``frozen`` suspends updates for the container.
     - ``degraded`` describes each way in which it lacks what its spec entitles it to.
-    - ``follows`` is set if it has devices on known NUMA nodes.
-    - ``first_bits`` are the exclusive CPUs that it was created with, or else the first that it was seen with.
+    - ``follows`` is set if it has devices on known NUMA nodes. It has their masks and the CPU request.
+    - ``first_bits`` is a bit set of the exclusive CPUs that it was created with. If those are not known, it
+      has the first exclusive CPUs that numaplace saw it with.
     """
 
     id: str
@@ -56,7 +57,10 @@ class Running:
 
 
 class RunningContainers:
-    """The containers, at most one for each pod and name. ``updated`` collects the ids that got an update."""
+    """The containers that have not ended, at most one for each pod and container name.
+
+    ``updated`` collects the ids of the containers for which an update was sent.
+    """
 
     def __init__(self, allocator: Allocator) -> None:
         self.allocator = allocator
@@ -65,8 +69,8 @@ class RunningContainers:
         self.started_pods: dict[PodUid, PodKey] = {}
         """The pods with a running process.
 
-        Created containers do not count, because containerd does not report the end of one that failed to
-        start.
+        Containers that are only created do not count, because containerd does not report the end of a
+        container that failed to start.
         """
         self.updated: set[str] = set()
 
@@ -159,8 +163,9 @@ class RunningContainers:
 def _quota(running: Running, holding: Holding | None) -> int:
     """Return the CFS quota to set; 0 for no change.
 
-    It is lifted while exclusive CPUs enforce the same limit (``DisableCPUQuotaWithExclusiveCPUs``). The
-    kubelet would also lift the quota of the pod's cgroup, which NRI cannot.
+    The quota is removed while the container's exclusive CPUs enforce the same limit
+    (``DisableCPUQuotaWithExclusiveCPUs``). The kubelet would also remove the quota of the pod's cgroup, but
+    NRI cannot do that.
     """
     resources = running.container.resources
     quota = limit_quota(resources)

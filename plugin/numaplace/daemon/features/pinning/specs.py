@@ -65,7 +65,7 @@ def spec_of(pod: Pod, container: Container, specs: Specs, *, listed: Collection[
 def has_pods_shares(pod: Pod, container: Container) -> bool:
     """Return whether the container has the same CPU shares as its pod.
 
-    It is then the pod's only container, or has inherited pod-level limits (``getCPULimit``).
+    If so, it is either the pod's only container, or it has inherited pod-level limits (``getCPULimit``).
     """
     return pod.cpu_shares == container.resources.cpu_shares < MOST_SHARES
 
@@ -88,7 +88,10 @@ def hugepages_in(amounts: Amounts) -> Amounts:
 
 
 def hugepages_of(pod: Pod, container: Container, *, specs: Specs) -> Amounts:
-    """Return a container's hugepages in bytes. Only the spec has them if the runtime sets no such limits."""
+    """Return a container's hugepages in bytes.
+
+    If the runtime sets no hugepage limits, the amounts come from the pod's spec.
+    """
     known = known_spec(pod, specs)
     containers = known.in_order if known else ()
     limits: Amounts = next((one.limits for one in containers if one.name == container.name), {})
@@ -101,7 +104,10 @@ def _limit_of(resources: Resources) -> int:
 
 
 def limit_quota(resources: Resources) -> int:
-    """Return the CFS quota of the container's CPU limit, even if it is lifted for exclusive CPUs; or 0."""
+    """Return the CFS quota that corresponds to the container's CPU limit, or 0 if it has no limit.
+
+    If the quota has been removed because the container has exclusive CPUs, it is derived from those CPUs.
+    """
     if resources.cpu_quota >= 0:
         return resources.cpu_quota
     cpus = len(parse_cpulist(resources.cpus))
@@ -179,7 +185,8 @@ def resized_spec(spec: requested.Pod, container: Container, changes: Resources) 
             return one
         now = dict(amounts)
         if now[CPU] == MOST_SHARES * 1000 // SHARES_PER_CPU:
-            # The shares are at their maximum, and no quota shows a larger request. The spec's may be larger.
+            # The shares are at their maximum, and no quota shows a larger request. The request in the spec
+            # may still be larger.
             now[CPU] = max(now[CPU], one.requests.get(CPU, 0))
         limits = {name: now.get(name, amount) for name, amount in one.limits.items()}
         return replace(one, requests={**one.requests, **now}, limits=limits)

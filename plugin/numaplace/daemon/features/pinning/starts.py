@@ -1,4 +1,7 @@
-"""Detects containers that fail to start with their cpuset. After two failures, they start without one."""
+"""Detects containers that fail to start with their cpuset.
+
+After two failures, such a container is started without a cpuset.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +21,9 @@ _NEVER_RAN = (ContainerState.UNKNOWN, ContainerState.CREATED)
 class FailedStarts:
     """Counts failed starts, which must be inferred: the runtime does not report a rejected cpuset.
 
-    containerd keeps the failed container, so the sign is that it is recreated without having ended. CRI-O
-    undoes the creation, so the sign is that the container ends without having run.
+    containerd keeps the failed container. There, the sign of a failed start is that the container is
+    recreated without having ended. CRI-O undoes the creation. There, the sign is that the container ends
+    without having run.
     """
 
     def __init__(self) -> None:

@@ -28,14 +28,17 @@ from numaplace.util.threads import in_thread
 REASON = "NUMARejected"
 OWNER_BURST = 3
 OWNER_REFILL_SECONDS = 300.0
-"""The pods of one controller get ``OWNER_BURST`` Events, and then one in each such period."""
+"""The pods of one controller get ``OWNER_BURST`` Events at once, and then one Event per this many seconds."""
 
 MAX_WAITING = 128
 MAX_REMEMBERED = 1024
 LIST_SECONDS = 5.0
 SEARCH_SECONDS = 3.0
 PAUSE_SECONDS = 0.2
-"""The pause between two Lists for rejected pods. It leaves the kubelet's rate limit to decisions."""
+"""The pause between two PodResources Lists for rejected pods.
+
+The kubelet limits the rate of List calls, and the pause leaves enough of them for placement decisions.
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,14 +27,17 @@ from numaplace.util.threads import in_thread
 
 RECORD = "bridges-failed"
 RETRY_SECONDS = 1.0
-"""The pause after finding a pod under admission."""
+"""The pause before the next attempt, if a pod was under admission."""
 LIST_SECONDS = 5.0
 
 _TROUBLE = "has failed a call about NVLink bridges"
 
 
 class BridgeLearner:
-    """Fills in ``Located.bridges``. Until then, and after a failure, GPUs are packed without them."""
+    """Learns the bridges, and stores them in ``Located.bridges``.
+
+    Until they are known, and after a failure, GPUs are chosen without regard to bridges.
+    """
 
     def __init__(self, services: NodeServices) -> None:
         self._services = services

@@ -12,7 +12,7 @@ class Grace:
 
     The period applies to the whole outage, not to each pod: the kubelet admits one pod at a time, so the
     pods' waits would add up. A plugin that disconnects again soon after its return gets only the unused
-    remainder.
+    remainder of the previous period.
     """
 
     def __init__(self, times: RelayTimes) -> None:
@@ -29,7 +29,10 @@ class Grace:
         self._admissions_until = None
 
     def end(self, now_seconds: float) -> None:
-        """Record that the plugin has returned. Calls may still use the remainder to await its first list."""
+        """Record that the plugin has returned.
+
+        Calls may still use the rest of the grace period to wait for the plugin's first device list.
+        """
         self._budget = self.left(now_seconds)
 
     def left(self, now_seconds: float) -> float:
@@ -38,7 +41,7 @@ class Grace:
     def admission_wait(self, now_seconds: float) -> float:
         """Return how long an admission may wait for the plugin.
 
-        All admissions of an outage share one limit, which starts with the first of them.
+        All admissions during an outage share one time limit, which starts with the first admission.
         """
         if self._admissions_until is None:
             self._admissions_until = now_seconds + self._times.admission_wait

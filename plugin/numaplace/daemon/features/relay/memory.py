@@ -45,7 +45,10 @@ class RememberedVendor(msgspec.Struct, frozen=True):
 
 
 class _File(msgspec.Struct, frozen=True):
-    """``boot`` is the kernel's boot id. Earlier releases neither write nor read it."""
+    """The content of ``relay.json``.
+
+    ``boot`` is the kernel's boot id. Earlier releases neither write nor read that field.
+    """
 
     version: int
     vendors: tuple[RememberedVendor, ...] = ()
@@ -82,7 +85,7 @@ class Recalled:
 
 @dataclass(frozen=True, slots=True)
 class VendorMemory:
-    """Reads and writes the file at ``path``. Both block.
+    """Reads and writes the file at ``path``. Both ``read`` and ``write`` do blocking I/O.
 
     A saved socket is valid only if it is directly in one of the ``directories``, or anywhere below
     ``registry``.
@@ -148,7 +151,7 @@ class VendorMemory:
         return ""
 
     def _usable(self, vendor: RememberedVendor, known_nodes: Collection[int]) -> Remembered:
-        """Validate an entry as a registration and a device list would be. Raises ``InputError``."""
+        """Validate an entry by the rules for a registration and a device list. Raises ``InputError``."""
         socket = Path(vendor.socket)
         in_registry = socket.is_relative_to(self.registry) and all(map(is_file_name, socket.parts[1:]))
         if not in_registry and not (socket.parent in self.directories and is_file_name(socket.name)):

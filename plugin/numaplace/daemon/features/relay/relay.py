@@ -69,7 +69,10 @@ class RelayContext:
 
 
 class Relay:
-    """Serves vendor plugins while ``running`` is open. Calls ``on_names`` when ``names`` may have grown."""
+    """Serves vendor plugins while the context ``running`` is open.
+
+    ``on_names`` is called whenever a resource may have been added to ``names``.
+    """
 
     def __init__(self, rules: RelayRules, context: RelayContext, *, on_names: Callable[[], None]) -> None:
         self._rules = rules
@@ -111,7 +114,10 @@ class Relay:
 
     @property
     def names(self) -> frozenset[ResourceName]:
-        """The resources that plugins may supply. A pattern adds a resource only once a plugin has it."""
+        """The resources that plugins may supply.
+
+        A resource that only matches a name pattern is included once a plugin has registered it.
+        """
         return frozenset(self._resources)
 
     @property
@@ -159,9 +165,12 @@ class Relay:
         return resource
 
     async def change(self, rules: RelayRules) -> None:
-        """Apply a new configuration: stop using the plugins that it forbids, and use parked ones it allows.
+        """Apply a new configuration.
 
-        Open connections are kept, also those in a directory where the relay no longer listens.
+        The plugins that it forbids are no longer used, and the parked plugins that it allows are taken into
+        use.
+
+        Open connections are kept, even those in a directory where the relay no longer listens.
         """
         former, self._rules = self._rules, rules
         for name in [name for name in self._resources if rules.refusal(name)]:
@@ -231,7 +240,8 @@ class Relay:
             self._supervised("relay-registry", registry.run),
             self._supervised("relay-forgotten", self._remove_unregistered_sockets),
         ]
-        # For a plugin that is redirected twice: by the variable KUBELET_SOCKET, and by its hostPath.
+        # This server is for a plugin that is redirected in both ways at once: by the variable KUBELET_SOCKET,
+        # and by its hostPath volume.
         if has_room_for_sockets(directory / OWN_DIRECTORY):
             both = self._registration_server(directory / OWN_DIRECTORY, sockets=directory)
             task = self._supervised("relay-registration-by-variable", lambda: self._serve(both, after=after))
@@ -288,8 +298,8 @@ class Relay:
         """Remove the sockets of plugins that have not registered since the relay started.
 
         Such a plugin assumes that it is still registered, and registers again when its socket disappears. A
-        starting kubelet removes all sockets for that reason. Here, plugins that have registered or were
-        restored keep theirs.
+        starting kubelet removes all sockets for that reason. The relay does not remove the sockets of plugins
+        that have registered, or that were restored from ``relay.json``.
         """
         before = {path: socket_identity(path) for path in self._sockets()}
         await asyncio.sleep(self._context.times.forgotten)

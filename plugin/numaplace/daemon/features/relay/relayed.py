@@ -1,4 +1,8 @@
-"""One resource whose vendor plugins register with numaplace: selects a plugin, and covers its outages."""
+"""One resource whose vendor plugins register with numaplace.
+
+This module selects the plugin that supplies the resource, and keeps the resource available during that
+plugin's short outages.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,8 @@ class RelayedResource:
       older stream stays open and is ignored, because some plugins exit when their stream ends.
     - When the plugin exits, its devices stay listed for a grace period, in which calls wait briefly for its
       return. After that the resource is ``withdrawn``.
-    - A restart of the daemon is such an outage, and begins with the devices that the last daemon listed.
+    - A restart of the daemon counts as such an outage. The new daemon begins with the devices that the
+      previous daemon listed.
     """
 
     def __init__(
@@ -289,9 +294,9 @@ class RelayedResource:
     ) -> Sequence[DeviceId] | None:
         """Return the plugin's choice, unchecked; ``None`` if it does not choose, is unavailable, or hangs.
 
-        ``available`` reaches the plugin in this order. Waiting for a restarting plugin shares its time limit
-        with the Allocate call that follows. Raises ``PeerError`` if the call fails, with DEADLINE_EXCEEDED if
-        it is late.
+        ``available`` is passed to the plugin in the given order. If the plugin is restarting, this call and
+        the Allocate call that follows share one time limit for waiting for it. Raises ``PeerError`` if the
+        call fails, with the code DEADLINE_EXCEEDED if it times out.
         """
         if not self.options.get_preferred_allocation_available:
             return None
@@ -310,7 +315,10 @@ class RelayedResource:
 
     @property
     def _in_grace(self) -> bool:
-        """Whether the plugin has disconnected and its grace period lasts. A hanging plugin gets none."""
+        """Whether the plugin has disconnected and is still within its grace period.
+
+        A plugin that hangs gets no grace period.
+        """
         return self._away_at is not None and self._grace.left(self._clock()) > 0
 
     @property
@@ -349,8 +357,9 @@ class RelayedResource:
     def _starting(self) -> bool:
         """Whether a plugin is expected to be ready soon.
 
-        That is so while it is being connected or has not listed its devices, and before the first attempt to
-        connect, when the previous daemon may still hold it.
+        That is so while a plugin is being connected, or is connected but has not listed its devices. It is
+        also so before the first attempt to connect, when the previous daemon may still be connected to the
+        plugin.
         """
         current = self._current
         if not self.tried.is_set():

@@ -150,7 +150,7 @@ class RelayReport:
             self._log.warning("plugins_registry of vendors' device plugins", name=name, reason=reason)
 
     def numa_unknown(self, resource: ResourceName, problems: tuple[str, ...]) -> None:
-        """Report the errors of a lookup of NUMA nodes. Without any, clear the earlier report."""
+        """Report the errors of a lookup of NUMA nodes. If there are no errors, clear the earlier report."""
         if problems:
             self.trouble(resource, VendorProblem.NUMA_UNKNOWN, " ".join(problems[:10]))
         else:
@@ -226,7 +226,10 @@ class RelayReport:
             self._log.info("not attached to a device plugin", resource=resource, code=code, reason=reason)
 
     async def choice(self, resource: ResourceName, vendor: Vendor, call: Awaitable[_T]) -> _T:
-        """Await GetPreferredAllocation; report a late or failed one until the plugin responds in time."""
+        """Await a GetPreferredAllocation call to the plugin.
+
+        A late or failed call is reported as a problem until the plugin responds in time again.
+        """
         try:
             choice = await call
         except PeerError as error:

@@ -23,7 +23,10 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.util.threads import in_thread
 
 LOOKUP_SECONDS = 2.0
-"""The timeout for looking up NUMA nodes, which takes milliseconds. The devices are then served without."""
+"""The timeout for looking up NUMA nodes, which normally takes milliseconds.
+
+After a timeout, the devices are served without NUMA nodes.
+"""
 
 LOOKUP_AGAIN_SECONDS = 10.0
 """The time until the next lookup for devices whose NUMA nodes could not be read."""

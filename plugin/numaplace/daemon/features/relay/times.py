@@ -36,11 +36,17 @@ class RelayTimes:
     itself as unhealthy (``syncLoopHealthCheck``).
     """
     choice: float = 30.0
-    """The timeout of GetPreferredAllocation. The kubelet has none; NVIDIA's plugin can need 16 to 30 s."""
+    """The timeout of GetPreferredAllocation.
+
+    The kubelet has no timeout for this call, and NVIDIA's plugin can need 16 to 30 s.
+    """
     connect: float = 5.0
     """The timeout of GetDevicePluginOptions, and of the wait for the first device list."""
     empty_first: float = 6.0
-    """How long an empty first device list is held back. Intel's plugin sends one, and scans every 5 s."""
+    """How long an empty first device list is held back.
+
+    Intel's plugin sends an empty list when it starts, and scans for devices every 5 s.
+    """
     first_retry: float = 0.05
     longest_retry: float = 5.0
     forgotten: float = 10.0

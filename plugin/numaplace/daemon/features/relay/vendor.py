@@ -1,8 +1,8 @@
 """The connection to one process of a vendor plugin: reads its device lists, and detects that it hangs.
 
 numaplace opens at most one ListAndWatch stream to a process. Some plugins exit when a second stream ends, and
-others send each list on only one of their streams. So it opens none to an attached plugin, which already has
-a stream to the kubelet.
+others send each list on only one of their streams. So numaplace opens no stream to an *attached* plugin, that
+is, a plugin that has registered with the kubelet and already has a stream to it.
 """
 
 from __future__ import annotations
@@ -160,7 +160,10 @@ class Vendor:
         return self._connection
 
     async def _stay_connected(self, connection: VendorConnection) -> None:
-        """Detect the plugin's exit without a stream: after a disconnection, the same socket must respond."""
+        """Detect the plugin's exit without a stream.
+
+        After each disconnection, the plugin counts as running only if the same socket responds again.
+        """
         try:
             while True:
                 await connection.disconnected()
@@ -182,8 +185,8 @@ class Vendor:
     async def call(self, call: Call[_T]) -> _T:
         """Make a call that a pod waits for, and return its response.
 
-        A slow call may continue while the plugin responds to probes. If it does not, the plugin *hangs*: this
-        call and all later ones raise ``PeerError``, until the plugin responds again.
+        A slow call may continue for as long as the plugin responds to probes. If the plugin does not respond,
+        it *hangs*: this call and all later calls raise ``PeerError``, until the plugin responds again.
         """
         if self._connection is None or self.trouble:
             raise PeerError(self.trouble, code="UNAVAILABLE")
@@ -212,7 +215,8 @@ class Vendor:
     ) -> Sequence[DeviceId]:
         """Return the plugin's choice; ``PeerError`` with DEADLINE_EXCEEDED if it is late.
 
-        A late call stays open, and no other is made until it ends: a stuck plugin delays only the first pod.
+        A late call stays open, and no further GetPreferredAllocation call is made until it ends. So a stuck
+        plugin delays only the first pod.
         """
         times = self._context.times
         if self._late_choice is None or self._late_choice.done():
@@ -311,7 +315,7 @@ class Vendor:
         self._is_probing = False
 
     async def _responds_to_probe(self, connection: VendorConnection) -> bool:
-        """Return whether a probe ends before its timeout. An error or the plugin's exit also counts."""
+        """Return false only if the probe times out. An error or the plugin's exit counts as a response."""
         try:
             await connection.options(timeout_seconds=self._context.times.silent)
         except PeerError as error:
@@ -319,7 +323,10 @@ class Vendor:
         return True
 
     async def _wait_for_end(self) -> None:
-        """Wait briefly for the stream to end. If the process has died, that closely follows a failed call."""
+        """Wait briefly for the stream to end.
+
+        If the process has died, the stream ends just after the failed call.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout(1.0):
                 await self._changed.until(lambda: self.ended or None)

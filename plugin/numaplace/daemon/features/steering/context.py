@@ -63,12 +63,14 @@ class Pods(Protocol):
 class SteeringContext:
     """The dependencies that all parts of steering share.
 
-    ``resources`` returns the served resources. ``pods`` is ``None`` if no source of pod specs exists.
-
-    ``rejection`` returns why a strict ``placement.policy`` would reject a pod now, or an empty text.
-    ``may_be_bound`` asks the API server about a pod that the gate has announced; it raises ``PeerError``.
-    ``next_checkpoint`` returns a wait for the kubelet's next checkpoint (``adapters.kubelet.plugin.watch``).
-    ``kubelet_started_seconds`` returns the Unix time of the kubelet's start, or infinity if it is unknown.
+    - ``resources`` returns the served resources.
+    - ``pods`` is ``None`` if no source of pod specs exists.
+    - ``rejection`` returns why a strict ``placement.policy`` would reject a pod now, or an empty text.
+    - ``may_be_bound`` asks the API server whether a pod that the gate has announced is bound to this node, or
+      still can be. It raises ``PeerError`` if that is unknown.
+    - ``next_checkpoint`` returns a function that waits until the kubelet has written its next checkpoint
+      (``adapters.kubelet.plugin.watch``).
+    - ``kubelet_started_seconds`` returns the Unix time of the kubelet's start, or infinity if it is unknown.
     """
 
     resources: Callable[[], Mapping[ResourceName, PublishedResource]]
@@ -106,7 +108,10 @@ class SteeringContext:
         return self.state.snapshot()
 
     def in_use(self, resource: ResourceName) -> frozenset[DeviceId]:
-        """Return the ids in use. The set is empty while they are unknown, when nothing is withheld anyway."""
+        """Return the ids in use.
+
+        The set is empty while they are unknown. That is harmless, because nothing is withheld in that time.
+        """
         return self.state.in_use(resource) or frozenset()
 
     def recorded(self, resource: ResourceName) -> frozenset[DeviceId]:

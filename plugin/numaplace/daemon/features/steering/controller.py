@@ -1,11 +1,13 @@
 """Runs the steering mode that the configuration selects, and publishes true topology whenever in doubt.
 
 Steering *withholds* topology: it publishes some free devices without their NUMA nodes (``core.steering``).
-The *true topology*, with nothing withheld, is always safe, because the kubelet has it without numaplace. So
-it is the response to every error, timeout and unknown state, to a kubelet that has just started, and to a pod
-that was rejected while topology was withheld (the circuit breaker). An Allocate call never fails because of
-steering, and is delayed by ``deadline_seconds`` at most, not counting time in which the daemon waits for a
-CPU.
+The *true topology*, with nothing withheld, is always safe, because it is what the kubelet would have without
+numaplace. So the controller publishes it after every error and timeout, while the node's state is unknown,
+and when the kubelet has just started. It also does so after a pod was rejected while topology was withheld
+(the *circuit breaker*).
+
+An Allocate call never fails because of steering. It is delayed by ``deadline_seconds`` at most, not counting
+time in which the daemon waits for a CPU.
 
 No device list is sent when the daemon exits: the kubelet then marks all devices unhealthy, and the next
 daemon starts with true topology.
@@ -84,7 +86,9 @@ class SteeringController:
     def reload(self, settings: Settings) -> None:
         before, self.settings = self.settings, settings
         if settings.only_add_plugins_to(before):
-            return  # The plans stay valid until such a resource publishes devices of its own.
+            # The relay has only found further resources. The plans stay valid until such a resource publishes
+            # its devices.
+            return
         if before.gate != settings.gate:
             self.reset()
             self.mode.close()
@@ -180,7 +184,8 @@ class SteeringController:
         except NoSetError as error:
             self.failed(error.reason, str(error))
         except asyncio.CancelledError:
-            # The kubelet, or our server, has given up the call; a change may have been sent in part.
+            # The kubelet or our server has cancelled the call. A change of topology may have been sent only
+            # in part.
             self.publish_true_topology(refused(Reason.UNDER_ADMISSION))
             raise
         except TimeoutError:

@@ -16,4 +16,8 @@ Granted = tuple[ResourceName, frozenset[DeviceId]]
 """The resource and the devices of one Allocate call."""
 
 SteeredGrants = partial(Recent[Granted, WithoutSteering | None], limit=512)
-"""The results for the latest Allocate calls during which the resource's topology was withheld."""
+"""Maps recent Allocate calls to where the kubelet alone would have placed their devices.
+
+It has only calls during which the resource's topology was withheld. The value is ``None`` if steering did not
+change the NUMA nodes.
+"""

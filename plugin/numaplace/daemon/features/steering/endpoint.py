@@ -28,8 +28,8 @@ class SteeringView:
     """The inputs of the response. Immutable, so that a thread can render it.
 
     ``hidden`` has the devices that are published without their topology now. ``status`` is ``None`` if
-    steering is off; the ``gate`` still denies pods then. ``node`` is ``None`` before the kubelet's first
-    PodResources List.
+    steering is off. ``gate`` describes the use of the binding gate, which denies pods even while steering is
+    off. ``node`` is ``None`` before the kubelet's first PodResources List.
     """
 
     mode: SteeringMode

@@ -1,15 +1,16 @@
 """Publishes a withheld set on all resources, and confirms that the kubelet has applied it.
 
-A *withheld set* names the NUMA nodes whose free devices are published without topology. A device list that
-ListAndWatch has sent is not yet in use. The kubelet applies a resource's lists in order, and writes a
-checkpoint after each (``genericDeviceUpdateCallback``). After several lists in a short time it can be behind,
-so the publisher then calls GetAllocatableResources, which shows the topology that the kubelet has.
+A *withheld set* names the NUMA nodes whose free devices are published without topology. When ListAndWatch has
+sent a device list, the kubelet has not necessarily applied it yet. The kubelet applies a resource's lists in
+order, and writes a checkpoint after each (``genericDeviceUpdateCallback``). After several lists in a short
+time, the kubelet can be behind. So the publisher then calls GetAllocatableResources, which shows the topology
+that the kubelet has.
 
 That call would make each admission of a burst a third slower, so a single list is confirmed more cheaply.
 From GetPreferredAllocation until the response to Allocate, only a device list makes the kubelet write a
 checkpoint. A new checkpoint in that time is therefore the *receipt* for the list. If another plugin sends a
-list in the same milliseconds, the receipt comes too early. Should that misplace a pod, the remaining plans of
-the burst are dropped.
+list in the same milliseconds, its checkpoint is mistaken for the receipt. If a pod is misplaced as a result,
+the remaining plans of the burst are dropped.
 """
 
 from __future__ import annotations
@@ -76,8 +77,9 @@ class Publisher:
         If ``freed_too`` is false, devices that have become free since the last list keep their topology,
         because a container that was placed on their NUMA node may be about to get them.
 
-        If several resources change, the NUMA nodes that are no longer withheld are published first. The newly
-        withheld ones follow once the kubelet has applied that. A single resource needs only one list.
+        If several resources change, the change takes two steps. First, the NUMA nodes that are no longer
+        withheld get their topology back. Once the kubelet has applied that, the new NUMA nodes are withheld.
+        A single resource needs only one list.
         """
         self._changes += 1
         this_change = self._changes
@@ -131,7 +133,7 @@ class Publisher:
         self._used, earlier = dict(chosen), self._recent()
         # Devices that running pods hold lose their topology too. Any pod may end during the planned
         # admission, and its devices would then draw the planned pod to a withheld NUMA node. A restarted
-        # kubelet needs their topology, which is restored when the old kubelet's stream ends.
+        # kubelet needs the topology of these devices, so it is restored when the old kubelet's stream ends.
         self._publish(following, recorded_too=True)
         sent, next_checkpoint = self._recent(), self._context.next_checkpoint
         if in_call and not earlier and len(sent) == 1 and next_checkpoint is not None:
@@ -168,10 +170,12 @@ class Publisher:
     ) -> bool:
         """Wait until the kubelet has all device lists. Return ``False`` after a timeout.
 
-        A single recent list only has to be written, unless ``always_confirm`` is set. Otherwise
-        GetAllocatableResources must show the new topology. Lists that are recent now, and those sent at the
-        times ``sent``, count as recent throughout this call, because a daemon that is short of CPU writes a
-        list long after it has published it.
+        If only one list was sent recently, it is enough that the list has been written to the stream, unless
+        ``always_confirm`` is set. Otherwise GetAllocatableResources must show the new topology.
+
+        The lists that are recent when this call begins, and the lists that were sent at the times ``sent``,
+        count as recent until the call ends. The reason is that a daemon that is short of CPU may write a list
+        long after it has published it.
         """
         resources, recent = tuple(self._context.resources().values()), sent or self._recent()
         seconds = max(self._times.delivery_seconds, least_seconds)

@@ -11,7 +11,10 @@ from numaplace.util.errors import PeerError
 
 
 class Quiescence:
-    """Requests two Lists after a burst of admissions. After that, the poller's own Lists are enough."""
+    """Tracks when the kubelet was last active, and when the next List is due.
+
+    It requests two Lists after a burst of admissions. After that, the poller's periodic Lists are enough.
+    """
 
     def __init__(self, context: SteeringContext) -> None:
         self._context = context

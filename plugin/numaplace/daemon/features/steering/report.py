@@ -97,7 +97,7 @@ class SteeringReport:
             )
 
     def failed(self, reason: SteeringFailure, what: str, exc: BaseException | None = None) -> None:
-        """Report a failure; logged once until something has worked again."""
+        """Count a failure. A repeated failure is logged only once, until steering has worked again."""
         self.metrics.count_failure(reason)
         self._failure.happened(reason, exc=exc, reason=what)
 

@@ -14,17 +14,21 @@ from numaplace.core.placement.settings import PlacementSettings
 
 LEAST_STALE_SECONDS = 30.0
 STALE_POLLS = 3
-"""Steering stops when so many PodResources polls in a row have failed."""
+"""Steering stops when this many PodResources polls in a row have failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Steering is enabled if ``on`` is true. ``choice`` has the strategies and the declared requests.
+    """Steering's settings.
 
-    ``kubelet_versions`` are minor versions to steer on besides the tested ones. ``deadline_seconds`` bounds
-    the time that steering adds to one Allocate call. Steering stops while the latest PodResources List is
-    older than ``stale_seconds``. With the binding ``gate``, topology is withheld only while an announced pod
-    is being admitted. Without ``live_list``, Allocate requests no List and publishes all topology.
+    - ``on`` says whether steering is enabled.
+    - ``choice`` has the strategies and the declared requests.
+    - ``kubelet_versions`` are the kubelet's minor versions on which to steer although they are not tested.
+    - ``deadline_seconds`` bounds the time that steering adds to one Allocate call.
+    - Steering stops while the latest PodResources List is older than ``stale_seconds``.
+    - ``gate`` says whether the binding gate is in use. Topology is then withheld only while a pod that the
+      gate has announced is being admitted.
+    - If ``live_list`` is false, steering requests no List during Allocate, and publishes all topology.
     """
 
     on: bool

@@ -10,10 +10,12 @@ from numaplace.core.steering.decision import SteeringDecision
 
 @dataclass(frozen=True, slots=True)
 class SteeringStatus:
-    """``held_off_seconds`` is the time until the circuit breaker closes, or ``None`` if it is closed.
+    """The kubelet's configuration, the decision in effect, and the state of the circuit breaker.
 
-    ``requests_source`` is ``declared``, ``seen`` or ``none``. ``quiet`` means that a PodResources List shows
-    no pod under admission.
+    The circuit breaker suspends steering after a pod was rejected while topology was withheld.
+    ``held_off_seconds`` is the time until it closes, or ``None`` if it is closed. ``trips`` counts how often
+    it has opened. ``requests_source`` says where the possible requests come from: ``declared``, ``seen`` or
+    ``none``. ``quiet`` means that a PodResources List shows no pod under admission.
     """
 
     known: KnownKubelet

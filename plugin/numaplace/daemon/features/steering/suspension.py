@@ -2,10 +2,12 @@
 
 A restarted kubelet admits its running pods again, and computes their hints from the published topology of the
 devices that they hold (``GetTopologyHints``). PodResources' List shows a pod only once the kubelet has
-received it from the API server, which can take long. Until then its devices look free, and publishing them
-without topology, as steering does, would get the running pod rejected. So steering waits until List shows
-every device in the kubelet's checkpoint, or, if that cannot be read, every device that was in use before the
-restart. It does not wait for pods that have ended according to the API server.
+received it from the API server, which can take long. Until then the pod's devices look free. If steering
+published them without topology, the kubelet would reject the running pod.
+
+So steering waits until List shows every device in the kubelet's checkpoint. If the checkpoint cannot be read,
+it waits for every device that was in use before the restart. It does not wait for pods that have ended
+according to the API server.
 """
 
 from __future__ import annotations
@@ -60,7 +62,10 @@ class BreakerBox:
 
 
 class Suspension:
-    """Starts suspended, because the daemon may have started together with the kubelet."""
+    """Decides whether steering is suspended.
+
+    Steering starts suspended, because the daemon may have started together with the kubelet.
+    """
 
     def __init__(
         self,
@@ -85,11 +90,17 @@ class Suspension:
         self._mode_off = mode_off
 
     def begin(self) -> None:
-        """Note a start of steering or of the kubelet. The daemon may have waited long for its predecessor."""
+        """Record that steering or the kubelet has started now.
+
+        Steering can start long after the daemon, if the daemon had to wait for its predecessor.
+        """
         self._began_at = self._context.clock()
 
     def is_about_to_end(self, settings: Settings) -> bool:
-        """Return whether steering has just begun, and only awaits the facts that every start needs."""
+        """Return whether the suspension is only the short one with which every start begins.
+
+        In that time, steering waits for the kubelet's configuration and for PodResources Lists.
+        """
         if not settings.on or self._context.clock() - self._began_at >= self._context.times.start_seconds:
             return False
         usual = refused(Reason.KUBELET_STARTED), refused(Reason.STATE_UNKNOWN, TransientCause.NO_LIST)

@@ -13,19 +13,21 @@ class Times:
 
     Admissions:
 
-    - No pod counts as under admission ``quiet_seconds`` after the kubelet's last call.
+    - Once ``quiet_seconds`` have passed since the kubelet's last call, no pod counts as under admission.
     - A PodResources List is requested ``after_activity_seconds`` after an Allocate call, when the container
-      has its CPUs and memory. Another follows ``expected_seconds`` after the API server has announced a pod,
-      which the kubelet admits within milliseconds.
+      has its CPUs and memory. A List is also requested ``expected_seconds`` after the API server has
+      announced a pod, because the kubelet admits that pod within milliseconds.
     - Lists are at least ``between_lists_seconds`` apart, and ``list_retry_seconds`` after a failure.
 
     Device lists:
 
-    - ``delivery_seconds`` is the timeout for writing a list; some hundred devices take one or two
-      milliseconds. ``confirm_seconds`` is the timeout for the kubelet to show it. While no admission waits,
-      both are ``at_rest_seconds``, because a busy machine may take that long.
+    - ``delivery_seconds`` is the timeout for writing a list to the stream; some hundred devices take one or
+      two milliseconds. ``confirm_seconds`` is the timeout until GetAllocatableResources shows that the
+      kubelet has applied the list. While no admission waits, both timeouts are raised to ``at_rest_seconds``,
+      because a busy machine may take that long.
     - If no new checkpoint confirms a list within ``receipt_seconds``, GetAllocatableResources is called.
-    - A list may still be unapplied for ``recent_seconds``, which is much longer than the kubelet needs.
+    - For ``recent_seconds`` after a list is sent, steering assumes that the kubelet may not have applied it
+      yet. That is much longer than the kubelet needs.
     - A failed delivery is retried after ``set_retry_seconds``.
     - A rejection that the API server reports is blamed on steering for up to ``blame_seconds`` after true
       topology has returned.
@@ -33,13 +35,15 @@ class Times:
     Starts:
 
     - After the kubelet's start, steering waits at most ``restart_seconds`` until List shows the devices in
-      the checkpoint. It never will for a pod that was deleted while the kubelet was down.
+      the checkpoint. The limit is needed because List never shows the devices of a pod that was deleted while
+      the kubelet was down.
     - Bindings wait for steering only in the first ``start_seconds`` of the kubelet or the daemon.
 
     Pods that the binding gate has announced:
 
-    - A pod is overdue if it is not bound ``arrival_seconds`` after it was allowed (``admission_seconds``
-      while other pods are admitted), or if the kubelet then makes no progress for ``admission_seconds``.
+    - A pod is overdue if it is not bound within ``arrival_seconds`` after it was allowed. While other pods
+      are being admitted, that limit extends up to ``admission_seconds``. A bound pod is overdue if the
+      kubelet makes no progress for ``admission_seconds``.
     - List is polled every ``slow_poll_seconds``, and every ``least_pause_seconds`` once all admissions may be
       complete.
     - Planning is abandoned after ``plan_seconds``.

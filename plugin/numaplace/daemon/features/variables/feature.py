@@ -5,8 +5,9 @@ a random one wins at each start of the container (``deviceRunContainerOptions``)
 correct an earlier one, and a response has only final values: the GPUs' variables once all GPUs are known, and
 the NICs' variables once all NICs are known too.
 
-For example, a container requests GPUs and VFs. If the GPUs come first, their response has the GPUs'
-variables, and the VFs' response has all. If the VFs come first, their response has none.
+For example, a container requests GPUs and VFs. If the GPUs are allocated first, their response has the GPUs'
+variables, and the response for the VFs has all variables. If the VFs are allocated first, their response has
+no variables.
 """
 
 from __future__ import annotations
@@ -47,7 +48,10 @@ LEAST_LIMIT_SECONDS = 0.5
 _OMITTED = "a container may lack NUMAPLACE_GPU_* variables"
 
 Found = dict[str, str]
-"""The variables that are certain so far. A search adds to this in place, so they survive its failure."""
+"""The variables that are certain so far.
+
+A search adds to this dictionary in place, so that the variables found so far survive if the search fails.
+"""
 
 
 class VariablesFeature(Feature):
@@ -77,7 +81,10 @@ class VariablesFeature(Feature):
     async def added_to(
         self, allocation: Awaitable[pb.AllocateResponse], call: DeviceBlock
     ) -> pb.AllocateResponse:
-        """Return the plugin's response to Allocate with the variables added. Its own variables are kept."""
+        """Return the response to Allocate with the variables added.
+
+        Variables that the vendor plugin has set itself are kept.
+        """
         located = self._hardware.located(call.resource)
         if (located.is_final and located.kind is DeviceKind.OTHER) or not call.ids:
             return await allocation
@@ -163,8 +170,8 @@ class VariablesFeature(Feature):
         if not gpu_resources:
             return
         if gpu_resources == [call.resource]:
-            # The node has only this GPU resource, so the call has all GPUs of its container. The container
-            # need not be identified for them.
+            # The node has only this GPU resource, so the call has all GPUs of its container. Their variables
+            # can be computed without knowing which container that is.
             await self._add_gpus(found, {call.resource: call.ids})
             if DeviceKind.NIC not in kinds.values() and not self._hardware.has_rdma:
                 return
@@ -223,7 +230,10 @@ class VariablesFeature(Feature):
         return gpus
 
     async def _devices_of(self, recipient: Recipient) -> Held:
-        """Return the container's allocated and claimed ids. A resource that is not allocated yet has none."""
+        """Return the ids of the container's allocated and claimed devices, by resource.
+
+        A requested GPU or NIC resource that is not allocated yet has an empty set.
+        """
         held = ids_by_resource((*recipient.devices, *await self._claimed(recipient)))
         limits = recipient.container.limits
         requested = {name for name in limits if limits[name] and is_device(name) and has_hardware(name)}

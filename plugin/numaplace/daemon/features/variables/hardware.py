@@ -65,7 +65,10 @@ class Hardware:
         return self._services.state.now.located.get(resource, NOT_LOCATED)
 
     def note_reply(self, call: DeviceBlock, reply: pb.AllocateResponse) -> None:
-        """Remember the RDMA devices in the resource's latest response, for ids that do not identify a NIC."""
+        """Remember the RDMA devices in the resource's latest Allocate response.
+
+        They identify the NICs if the device ids do not.
+        """
         self._responses[call.resource] = frozenset(call.ids), rdma_devices_in(reply)
 
     async def gpus(self, held: Held) -> list[Function]:
@@ -84,8 +87,8 @@ class Hardware:
     async def nics(self, held: Held) -> list[Network]:
         """Return the NICs, grouped by network.
 
-        Raises ``OmittedError`` if any cannot be located, because it might be the nearest. For a resource of
-        the RDMA shared plugin, the ids may be empty.
+        Raises ``OmittedError`` if any NIC cannot be located, because that NIC might be the nearest to a GPU.
+        For a resource of the RDMA shared device plugin, the ids may be empty.
         """
         _check_number(held)
         found = {resource: await self._nics_of(resource, ids) for resource, ids in held.items()}

@@ -26,8 +26,8 @@ SPECS_SHARE = 0.2
 class Recipients:
     """Finds the *recipient* of each Allocate call: the container that gets the devices.
 
-    An init container is in no List, and reaches the checkpoint only after its last call. So its earlier calls
-    are remembered here, for one pod at a time.
+    An init container appears in no PodResources List, and the kubelet writes it to the checkpoint only after
+    its last Allocate call. So this class remembers an init container's earlier calls, for one pod at a time.
     """
 
     def __init__(self, services: NodeServices) -> None:
@@ -41,7 +41,10 @@ class Recipients:
             self._pod, self._unlisted = None, {}
 
     async def of_call(self, call: DeviceBlock, *, limit_seconds: float) -> Recipient:
-        """Return the container of an open Allocate call, with the call's devices. Raises ``OmittedError``."""
+        """Return the container of an Allocate call in progress, with the call's devices added.
+
+        Raises ``OmittedError`` if the container cannot be identified.
+        """
         await self._list(call, limit_seconds)
         await self._read_specs(call.resource, limit_seconds)
         possible = self._possible(call.resource, self._unlisted)

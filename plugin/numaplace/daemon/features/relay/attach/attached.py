@@ -27,8 +27,9 @@ _T = TypeVar("_T")
 class AttachedPlugin:
     """Gives ``RelaySupply`` the interface of a ``RelayedResource`` for an attached plugin.
 
-    ``away`` and ``withdrawn`` are always false, because this object is discarded when the plugin exits.
-    ``front`` is numaplace's registration with the kubelet, as a newer endpoint of the plugin's resource.
+    ``away`` and ``withdrawn`` describe a plugin that has disconnected. Here they are always false, because
+    this object is discarded when the plugin exits. ``front`` is numaplace's own registration with the
+    kubelet, as a newer endpoint of the plugin's resource.
     """
 
     away = withdrawn = False
@@ -53,7 +54,7 @@ class AttachedPlugin:
         While there are any, numaplace is *passive*: it stays registered, but expects no calls.
         """
         self.ids_replaced = False
-        """Whether the kubelet's devices were all replaced by others, and it has not called since."""
+        """Whether the kubelet has reported entirely new device ids, and has not called numaplace since."""
         self.called_at = -math.inf
         self._report = report
         self._clock = clock
@@ -69,10 +70,10 @@ class AttachedPlugin:
         return self.vendor.options
 
     def take(self, healthy: Collection[Device]) -> bool:
-        """Update the devices from the kubelet's healthy ones; return whether they have changed.
+        """Update the device list from the kubelet's healthy devices; return whether the list has changed.
 
-        Known devices that are missing stay as unhealthy, because pods may hold them. The devices are sorted,
-        because the kubelet reports them in random order.
+        A known device that is no longer reported stays in the list as unhealthy, because a pod may hold it.
+        The devices are sorted, because the kubelet reports them in random order.
         """
         known = {device.id: replace(device, healthy=False) for device in self.devices}
         if known and healthy and not any(device.id in known for device in healthy):
@@ -90,10 +91,10 @@ class AttachedPlugin:
             self.called_at = self._clock()
             self.front.bypassed = self.ids_replaced = False
             if self.rivals:
-                # The kubelet calls numaplace again, so an endpoint has disconnected. If it was this plugin's,
-                # numaplace must leave, so that the newer plugin gets the calls back. A kubelet before 1.37
-                # never returns to an endpoint; there, this call shows that the suspected plugin never served
-                # the resource.
+                # The kubelet calls numaplace again, so one of the resource's endpoints has disconnected. If
+                # that was this plugin's endpoint, numaplace must detach, so that the newer plugin gets the
+                # calls back. A kubelet before 1.37 never returns to an earlier endpoint. With such a kubelet,
+                # this call shows that the suspected newer plugin never served the resource.
                 self.front.end("the kubelet has returned to numaplace from another plugin")
         return await self.vendor.call(call)
 

@@ -1,22 +1,25 @@
-"""Decides when numaplace attaches to a device plugin, and when it leaves.
+"""Decides when numaplace attaches to a device plugin, and when it detaches (*leaves*).
 
-To *attach* is to register as a newer endpoint of the plugin's resource, and to forward the kubelet's calls.
-That registration is a ``Front``. From 1.37 the kubelet keeps several endpoints for a resource
-(``PluginConnected``, ``PluginDisconnected``). It calls the newest one, and an arbitrary remaining one after
-any of them has disconnected. It keeps the devices healthy until the last one disconnects, also if that is
-numaplace's. An older kubelet also calls the newest endpoint, but numaplace has to prepare its return to the
-plugin (``core.attaching``). So:
+To *attach* is to register as a newer endpoint of the plugin's resource, and to forward the kubelet's calls. A
+``Front`` represents that registration. From 1.37 the kubelet keeps several endpoints for a resource
+(``PluginConnected``, ``PluginDisconnected``). It calls the newest endpoint. After any endpoint has
+disconnected, it calls an arbitrary one of the remaining endpoints. It keeps the devices healthy until the
+last endpoint disconnects, even if that endpoint is numaplace's. An older kubelet also calls the newest
+endpoint, but does not return to the plugin by itself, so numaplace has to prepare that return
+(``core.attaching``). These rules follow:
 
 - numaplace attaches only after the plugin has registered. Healthy devices prove that, unless a numaplace
   daemon listens for the resource and keeps them healthy itself. So a new daemon also waits until the old one
   has left. ``starts`` has two more conditions.
 - numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then attaches again.
   It also leaves when the kubelet closes its connection to the plugin, so that the devices become unhealthy.
-- A plugin that registers later takes the calls without notice. Pods then get devices without an Allocate at
-  numaplace, which is a *bypass*. If no other plugin can be the cause, numaplace leaves and attaches again.
-- Otherwise the kubelet has three endpoints: the old plugin, numaplace and the new plugin. Registering again
-  would send the new plugin's device ids to the old one, and leaving could promote the old one. So numaplace
-  stays registered and *passive* until one of the two plugins has gone.
+- If a plugin registers later than numaplace, it gets the kubelet's calls, and numaplace is not notified. Pods
+  then get devices without an Allocate call to numaplace, which is a *bypass*. If no second plugin can be the
+  cause, numaplace leaves and attaches again.
+- If a second plugin may be the cause, the kubelet has three endpoints: the old plugin, numaplace and the new
+  plugin. Registering again would send the new plugin's device ids to the old plugin, and leaving could make
+  the kubelet call the old plugin. So numaplace stays registered but *passive*, expecting no calls, until one
+  of the two plugins has gone.
 - For the same reasons, numaplace does not attach where two plugins may already serve (see ``survey``).
 """
 
@@ -121,7 +124,10 @@ class Resources(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class AttachContext:
-    """The attacher's dependencies. ``kubelet`` is a function, because a reload replaces its result."""
+    """The dependencies of the attacher.
+
+    ``kubelet`` is a function, because a reload replaces the facts that it returns.
+    """
 
     kubelet: Callable[[], KubeletFacts]
     directories: DirectoryWatch
@@ -210,8 +216,8 @@ class Attacher:
 
     async def _pause_before_scan(self, pace: TokenBucket) -> None:
         await asyncio.sleep(SETTLE_SECONDS)
-        # Skip the rate limit for a plugin that has just started. A boot uses up the tokens, and pod bindings
-        # may be waiting until that plugin is attached.
+        # Skip the rate limit for a plugin that has just started. While a node boots, the scans use up the
+        # limit, and pod bindings may be waiting until that plugin is attached.
         if self.just_started(self._devices.keys() - self._attached.keys() - self._obstacles.keys()):
             return
         while pause_seconds := pace.take(self._clock()):  # noqa: ASYNC110 - waits for time
@@ -227,7 +233,8 @@ class Attacher:
     def _scan_inputs(self) -> object:
         """Return a value that changes whenever a scan could have another result.
 
-        That includes new device lists, because the kubelet writes a checkpoint into its directory for each.
+        A new device list also changes the value, because the kubelet writes a checkpoint into its directory
+        for each list.
         """
         changes = []
         for directory in self._directories:
@@ -306,8 +313,9 @@ class Attacher:
     def _needs_list(self, name: ResourceName) -> bool:
         """Return whether the resource needs a device list from numaplace, which attaching cannot send.
 
-        That is so if the configuration changes the devices' NUMA nodes, and the kubelet aligns. The kubelet
-        would otherwise align by other NUMA nodes than numaplace assumes.
+        That is so if the configuration changes the devices' NUMA nodes, and the kubelet's Topology Manager
+        aligns resources. Without such a list, the kubelet would align by other NUMA nodes than numaplace
+        assumes.
         """
         return name in self._relay.rules.own_topology and self._context.kubelet().aligns()
 
@@ -358,8 +366,9 @@ class Attacher:
     def _has_no_numaplace_endpoint(self, name: ResourceName, *, before: Collection[str]) -> bool:
         """Return whether the resource's healthy devices prove that its plugin has registered.
 
-        They do not if a numaplace daemon listens for the resource, or did so when the scan began: its
-        endpoint also keeps them healthy. ``before`` names numaplace's sockets at the start of the scan.
+        They do not prove it if a numaplace daemon listens for the resource, or did so when the scan began,
+        because that daemon's endpoint also keeps the devices healthy. ``before`` names numaplace's sockets at
+        the start of the scan.
         """
         directory, prefix = self._relay.rules.kubelet_directory, socket_prefix(name)
         gone = any(one.startswith(prefix) and not (directory / one).exists() for one in before)
@@ -506,7 +515,7 @@ class Attacher:
         return None
 
     async def _stay_attached(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
-        """Keep the plugin's connection open until the front has ended and has left the kubelet."""
+        """Keep the connection to the plugin open until the front has ended and has left the kubelet."""
         front = plugin.front
         try:
             await front.changed.until(lambda: front.ended or None)

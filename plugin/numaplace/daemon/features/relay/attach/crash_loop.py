@@ -1,9 +1,9 @@
 """Keeps a daemon that crashes repeatedly from attaching, because each crash fails the pods under admission.
 
-A killed daemon cannot record its crash. So each daemon adds one to a count before it first attaches, and
-clears the count when it exits regularly or has proved stable. After three OOM kills in a row, for example,
-the fourth daemon finds a count of 3, and waits 10 minutes before it attaches. If attaching is the cause of
-the crashes, the fifth finds 4 and waits as well.
+A killed daemon cannot record its crash. So each daemon increments a count before it first attaches, and
+clears the count when it exits normally or has proved stable. After three OOM kills in a row, for example, the
+fourth daemon finds a count of 3, and waits 10 minutes before it attaches. If attaching is the cause of the
+crashes, the fifth daemon finds a count of 4 and waits as well.
 
 The count is the length of a sparse file, so it cannot be malformed, and needs no free disk blocks.
 """
@@ -22,9 +22,9 @@ STABLE_SECONDS = 600.0
 
 
 class CrashLoop:
-    """Keeps the count in the file ``record``.
+    """Keeps the count of crashes in the file ``record``.
 
-    Create it after the previous daemon has released the plugins.
+    Create this object only after the previous daemon has released the plugins.
     """
 
     def __init__(self, record: Path, clock: Callable[[], float]) -> None:

@@ -1,16 +1,16 @@
 """Knows which plugins have just started, and when the kubelet has finished registering them.
 
-numaplace must register after the plugin, and usually the plugin's healthy devices show that it may. That is
-not enough for a socket in ``plugins_registry``. The kubelet registers those by itself, in *rounds* that are a
-second apart (``reconcile`` of its plugin manager). It treats a replaced socket in two rounds: the first
-deregisters the old socket, and the second registers the new one. So healthy devices can precede the last
-registration in two ways:
+numaplace must register after the plugin. Usually the plugin's healthy devices show that the plugin has
+registered. That is not enough for a socket in ``plugins_registry``. The kubelet registers those sockets by
+itself, in *rounds* that are a second apart (``reconcile`` of its plugin manager). It handles a replaced
+socket in two rounds: the first deregisters the old socket, and the second registers the new one. So the
+devices can be healthy before the plugin's final registration in two cases:
 
-- **A dead socket** is left by a reset, or by a plugin that dies before the kubelet has found it. The kubelet
-  dials it for 10 seconds at a time. If the plugin replaces the socket meanwhile, that call reaches the
-  plugin, but counts for the old socket. For example, the devices come at 0.0 s, go in the round at 0.7 s, and
-  return at 1.7 s. Devices that are healthy a whole round after they first came are therefore final: either
-  they never went, or they have returned.
+- **A dead socket** is left by a reset of the machine, or by a plugin that dies before the kubelet has found
+  it. The kubelet dials it for 10 seconds at a time. If the plugin replaces the socket meanwhile, that call
+  reaches the plugin, but the kubelet attributes it to the old socket. For example, the devices first appear
+  at 0.0 s, disappear in the round at 0.7 s, and return at 1.7 s. Devices that are healthy a whole round after
+  they first appeared are therefore final: either they never disappeared, or they have returned.
 - **A kubelet before 1.37 misses the exit** of an attached plugin (``core.attaching``). After a quick restart,
   it still has the devices of the old process, until two rounds have passed.
 
@@ -37,7 +37,10 @@ LATENESS_SECONDS = 0.5
 """The rounds of a busy kubelet take longer."""
 DIAL_SECONDS = 10.0
 START_SECONDS = 14.0
-"""A plugin's start is over after the kubelet's call to a dead socket, two rounds, and attaching."""
+"""How long a plugin counts as just started.
+
+This covers the kubelet's call to a dead socket, two rounds, and the time to attach.
+"""
 
 
 @dataclass(slots=True)
@@ -79,7 +82,10 @@ class PluginStarts:
 
     @property
     def recent(self) -> list[Path]:
-        """The sockets whose plugin has just started. After a start of kubelet or daemon, these are all."""
+        """The sockets whose plugin has just started.
+
+        Just after the kubelet or the daemon has started, that includes every socket.
+        """
         return [path for path, one in self._sockets.items() if self._clock() < one.seen_at + START_SECONDS]
 
     def seconds_to_wait(self, path: Path, *, may_have_missed_exit: bool) -> float:

@@ -1,8 +1,8 @@
 """Finds signs that a resource has a second plugin, at a socket whose name numaplace does not know.
 
-The device plugin API has no call for a socket's resource, so the evidence is indirect. Before attaching,
-numaplace counts plugins and resources (``SocketOwners.surplus``). If a pod later gets devices without a call
-to numaplace, each new socket with an unknown name may belong to a second plugin.
+The device plugin API has no call that returns the resource of a socket, so the evidence is indirect. Before
+attaching, numaplace counts plugins and resources (``SocketOwners.surplus``). If a pod later gets devices
+without a call to numaplace, each new socket with an unknown name may belong to a second plugin.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ class Survey:
     table: Path | None
     """The file that lists the kubelet's connections; ``None`` if numaplace cannot see them."""
     connections: frozenset[int]
-    """The inodes of the connections to the plugin. One is the kubelet's; numaplace has none yet."""
+    """The inodes of the connections to the plugin.
+
+    One of these connections is the kubelet's. numaplace has not connected yet when the survey is taken.
+    """
 
     def rivals(self, rules: RelayRules, other_resources: Collection[ResourceName]) -> list[Path]:
         """Return the listening sockets that are new since the survey, and may serve the same resource.

@@ -12,9 +12,12 @@ from typing import NamedTuple
 from numaplace.adapters.kubelet.sockets import SocketIdentity
 
 MAX_ENTRIES = 1024
-"""The number of directory entries that a scan reads. Listings have no order, so any may be skipped."""
+"""The most directory entries that a scan reads.
+
+A directory listing has no order, so any entry may be among those that are skipped.
+"""
 MAX_DIRECTORIES = 32
-"""The number of directories that a scan reads. Each needs an inotify watch."""
+"""The most directories that a scan reads. Each needs an inotify watch."""
 
 
 class PluginSocket(NamedTuple):

@@ -19,9 +19,9 @@ DEVICE_PLUGIN = "DevicePlugin"
 class RegisteredPlugin:
     """A device plugin that has registered.
 
-    ``socket`` is where it was found, and ``identity`` identifies that file. ``endpoint`` is the socket for
-    device plugin calls, which is usually the same. Both are paths as numaplace sees them, and may exceed the
-    length limit of a socket address.
+    ``socket`` is the path of the socket at which the plugin was found, and ``identity`` identifies that file.
+    ``endpoint`` is the socket for device plugin calls, which is usually the same socket. Both are paths as
+    numaplace sees them, and may exceed the length limit of a socket address.
     """
 
     resource: ResourceName
@@ -48,8 +48,8 @@ def refusal(info: pb.PluginInfo) -> str:
 def endpoint_name(info: pb.PluginInfo, socket: PluginSocket) -> str:
     """Return the file name of the plugin's endpoint, which must be in the directory of ``socket``.
 
-    The plugin reports a path in its own container. That path is missing or another file for numaplace, so
-    only its last component is used.
+    The plugin reports a path in its own container. In numaplace's container, that path does not exist or
+    names another file, so only its last component is used.
     """
     name = info.endpoint.rpartition("/")[2]
     return name if is_file_name(name) else socket.path.name

@@ -41,7 +41,7 @@ LONGEST_PAUSE_SECONDS = 30.0
 _NO_SERVICE = "UNIMPLEMENTED"
 _NO_RESPONSE = "no response at this socket"
 _QUIET_FAILURES: Mapping[str, float] = {REPLACED: math.inf, "UNAVAILABLE": 3}
-"""For these error codes, the number of failures from which a warning is logged.
+"""For each of these error codes, how many failures it takes until a warning is logged.
 
 Other codes are logged at once. A replaced socket is never logged, because the next scan finds the new one.
 """
@@ -150,7 +150,9 @@ class RegistryWatch:
                 )
 
     def _sockets_to_track(self, sockets: Collection[PluginSocket]) -> Collection[PluginSocket]:
-        """Return at most ``MAX_SOCKETS`` sockets to handle: first the settled ones, then the newest.
+        """Return at most ``MAX_SOCKETS`` sockets to handle.
+
+        The sockets that need no further registration attempt come first, and then the newest sockets.
 
         Old sockets are the least likely to work, because killed plugins leave theirs behind.
         """
@@ -218,8 +220,9 @@ class RegistryWatch:
     def _plugin(self, tracked: _TrackedSocket, info: pb.PluginInfo) -> RegisteredPlugin:
         """Return the plugin with the endpoint at which it will be called.
 
-        The plugin's registration socket is used instead of the endpoint that it names, if that endpoint is
-        missing, or already belongs to another registered plugin. Some vendor plugins serve only one client.
+        If the endpoint that the plugin names is missing, its registration socket is used instead. The same
+        applies if that endpoint already belongs to another registered plugin, because some vendor plugins
+        serve only one client.
         """
         path = tracked.socket.path
         endpoint = path.with_name(endpoint_name(info, tracked.socket))

@@ -24,7 +24,10 @@ from numaplace.adapters.kubelet.sockets import reachable_path
 from numaplace.core.model.names import DeviceId
 
 LARGEST_LIST_BYTES = 32 * 1024 * 1024
-"""A larger message ends the stream. A smaller one above the kubelet's limit is received, and ignored."""
+"""A device list that is larger than this ends the stream.
+
+A list that is smaller than this, but exceeds the kubelet's limit, is received and then ignored.
+"""
 
 _SERVICE = "/v1beta1.DevicePlugin/"
 _CALLS = ("GetDevicePluginOptions", "Allocate", "PreStartContainer", "GetPreferredAllocation")
@@ -118,7 +121,10 @@ class VendorConnection:
         return cast(list[DeviceId], list(response.container_responses[0].deviceIDs))
 
     async def _call(self, method: str, request: Message, response: _M, *, timeout_seconds: float) -> _M:
-        """Return the response. Raises ``PeerError`` if the call fails or the kubelet would reject it."""
+        """Return the response.
+
+        Raises ``PeerError`` if the call fails, or if the kubelet would reject the response.
+        """
         raw = await response_of(self._calls[method](request, timeout=timeout_seconds), what=method)
         what = f"{method}: the response of {self._name}"
         if len(raw) > LIST_LIMIT_BYTES:

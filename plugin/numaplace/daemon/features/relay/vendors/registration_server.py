@@ -188,7 +188,10 @@ class _Service(RegistrationServicer):
         return pb.Empty()
 
     async def _pace(self, name: str) -> None:
-        """Apply the rate limit. Each resource has its own, so a looping plugin delays no other."""
+        """Apply the rate limit.
+
+        Each resource has its own limit, so a plugin that registers in a loop delays no other plugin.
+        """
         while pause_seconds := self._paces.take(name, self._clock()):
             if name:
                 self._on_flood(name)

@@ -25,9 +25,9 @@ from numaplace.daemon.features.steering.settings import Settings
 class AtRest:
     """The inputs of a decision between admissions. Equal inputs need no new decision.
 
-    ``quiet`` means that no pod has been under admission for a while, and ``proved`` that no pod can be under
-    admission now. ``known`` are the pods with specs, and ``incoming_pods`` those of them that the kubelet may
-    admit at any moment.
+    ``quiet`` means that no pod has been under admission for a while. ``proved`` is stronger, and means that
+    no pod can be under admission now, even with a slow vendor plugin. ``known`` names the pods whose specs
+    are known. ``incoming_pods`` are the known pods that the kubelet may admit at any moment.
     """
 
     version: int
@@ -82,6 +82,7 @@ class AtRest:
     def may_follow(self, now: Withheld, following: Withheld) -> bool:
         """Return whether the published set may change from ``now`` to ``following``.
 
-        Withholding less only needs a ``quiet`` node. Withholding anything new needs ``proved``.
+        Withholding fewer NUMA nodes requires only that the node is ``quiet``. Withholding any further NUMA
+        node requires that ``proved`` is true.
         """
         return self.proved or (self.quiet and first_step(now, following) == following)

@@ -5,8 +5,8 @@ The *withheld set* names the NUMA nodes whose free devices are published without
 - **In Allocate** the set for the next admission is computed and sent before the response, because the kubelet
   admits the next pod right after it. That needs a PodResources List that was requested after the kubelet's
   call.
-- **At rest**, when a List shows that no pod is under admission, the set follows other changes: pods without
-  our devices, deleted pods, and unhealthy devices.
+- **At rest**, that is, when a List shows that no pod is under admission, the set is updated for other
+  changes: pods without numaplace's devices, deleted pods, and unhealthy devices.
 - In between, nothing new is withheld. If the published set is no longer safe, true topology replaces it.
 """
 

@@ -55,7 +55,10 @@ class NextDecision:
 
 
 class NextAdmission:
-    """Decides after a grant that the node's state already includes."""
+    """Decides on the next admission during an Allocate call.
+
+    The state of the node must already include the devices of that call.
+    """
 
     def __init__(
         self,
@@ -166,9 +169,9 @@ def _without_steering(
 ) -> WithoutSteering | None:
     """Return where the grant would be without steering, if that is on other NUMA nodes.
 
-    The answer is the forecast for a known request that has the same number of devices, and that was steered
-    to ``mask``. If no requests are known at all, it is the prediction for a pod that requests only these
-    devices.
+    The result comes from the forecast for a known request that has the same number of devices, and that was
+    steered to ``mask``. If no requests are known at all, it comes from a prediction for a pod that requests
+    only these devices.
     """
     known = [
         forecast

@@ -16,9 +16,13 @@ from numaplace.daemon.features.steering.settings import Settings
 
 
 class PossibleRequests:
-    """Tracks the requests that steering must suit: those that are declared, or else those of recent pods.
+    """Tracks the requests that steering must suit.
 
-    It also tells the poller to follow the health of other plugins' devices if such a request needs them.
+    These are the requests that ``steering.requests`` declares or, if it declares none, the requests of recent
+    pods.
+
+    If such a request needs another plugin's devices, this class also tells the PodResources poller to follow
+    the health of those devices.
     """
 
     def __init__(self, context: SteeringContext) -> None:

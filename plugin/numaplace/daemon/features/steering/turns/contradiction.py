@@ -1,4 +1,4 @@
-"""Evidence that the model is wrong about the kubelet."""
+"""Collects evidence that numaplace's model of the kubelet predicts admissions wrongly."""
 
 from __future__ import annotations
 
@@ -12,10 +12,12 @@ MAX_REMEMBERED = 1024
 
 
 class Contradiction:
-    """Detects that the kubelet admits pods that the model rejects, such as after a policy set by a flag.
+    """Detects that the kubelet admits pods that the model rejects.
 
-    The evidence is kept until the model changes. The gate may have to bind a pod that the model rejects, so
-    such a pod is watched for ``blame_seconds``.
+    That happens, for example, if a command-line flag sets the kubelet's policy, and the model was built from
+    the configuration file. The evidence is kept until the model changes. The binding gate may have to allow a
+    pod that the model rejects. Such a pod is watched for ``blame_seconds``, to see whether the kubelet admits
+    it.
     """
 
     def __init__(self, controller: Controller) -> None:

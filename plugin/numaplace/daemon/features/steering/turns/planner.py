@@ -54,7 +54,10 @@ class Planner:
 
     @property
     def model(self) -> KubeletModel:
-        """The kubelet's model. The marker (``core.steering``) is steerable in it if the daemon serves it."""
+        """The model of the kubelet.
+
+        If the daemon serves the marker, the model counts it as a steerable resource.
+        """
         model = self._controller.probe.model
         if MARKER not in self._context.resources():
             return model

@@ -1,6 +1,7 @@
-"""Remembers the kubelet's rejections of pods with an uncertain verdict (``core.steering.precedent``).
+"""Remembers the pods that the kubelet has rejected after the model could not predict their admission.
 
-Such a rejected pod is a *precedent*: further pods with the same requests are denied.
+Such a pod is a *precedent* (``core.steering.precedent``): the binding gate denies further pods with the same
+requests.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
 NUMA nodes.
@@ -18,7 +19,10 @@ from numaplace.core.steering.turn import Turn, same_shape
 from numaplace.util.recent import Recent
 
 MAX_PRECEDENTS = 32
-"""One precedent is kept for each set of requests. A pod with an uncertain verdict is compared with all."""
+"""The most precedents to keep, one for each distinct set of requests.
+
+Each pod whose admission is uncertain is compared with all of them.
+"""
 
 
 class Precedents:

@@ -1,4 +1,6 @@
-"""Metrics, log lines and Events of turns, the admissions that the binding gate has announced.
+"""Reports turns in the metrics, the log and Events.
+
+A *turn* is the admission of one pod that the binding gate has announced.
 
 ``core.steering`` defines the other terms, such as *marker*.
 """
@@ -32,15 +34,14 @@ STEERED = "NUMASteered"
 NOT_STEERED = "NUMANotSteered"
 REMINDER_BURST = 10
 REMINDER_SECONDS = 30.0
-"""A namespace gets a burst of ``REMINDER_BURST`` ``NUMANotSteered`` Events, and then one per this interval.
-"""
+"""A namespace gets ``REMINDER_BURST`` ``NUMANotSteered`` Events at once, and then one per this interval."""
 
 DENIED_SECONDS = 30.0
 """How long a denied pod is reported. The scheduler retries such a pod within ten seconds."""
 
 
 class TurnReport:
-    """Remembers what ``GateUse`` and the placement Events say about past turns."""
+    """Reports each turn, and remembers the facts that ``GateUse`` and the placement Events need later."""
 
     def __init__(self, context: SteeringContext) -> None:
         self.grants = SteeredGrants()
@@ -49,7 +50,8 @@ class TurnReport:
         self._send = context.send_event or (lambda _: None)
         self._requests: Counter[TurnOutcome] = Counter()
         self._unannounced = self._overdue = 0
-        # By UID: the time of the pod's last denial, and its name if it was denied more than once.
+        # Maps the UID of each denied pod to the time of its last denial and its name. The name is empty
+        # unless the pod was denied more than once.
         self._rejected = Recent[PodUid, tuple[float, str]]()
         self._reminders = TokenBuckets(rate_per_second=1 / REMINDER_SECONDS, burst=REMINDER_BURST)
 
@@ -151,7 +153,10 @@ def _mask_of(step: Step, pod: Pod, snapshot: Snapshot) -> int:
 
 
 def _marker_notes(pod: Pod, turn: Turn, snapshot: Snapshot) -> Iterator[Note]:
-    """Yield an Event for each container that has no device of numaplace, and so no placement Event."""
+    """Yield an Event for each container that requests the marker, but no real device of numaplace.
+
+    Such a container gets no placement Event otherwise.
+    """
     for step in turn.steps:
         if any(resource != MARKER for resource, _ in step.grants):
             continue

@@ -1,4 +1,4 @@
-"""Remembers the running pods that were not steered for a reason that an operator has to remove.
+"""Remembers the running pods that were not steered, if an operator has to act to remove the cause.
 
 A pod's *turn* lasts from the daemon's response to the binding gate until the pod's admission.
 """
@@ -44,7 +44,7 @@ class Unsteered:
             self._results.put(pod.key, (pod.uid, refusal))
 
     def running(self, model: KubeletModel, *, is_in_turn: Callable[[Pod], bool]) -> tuple[UnsteeredPods, ...]:
-        """Return the pods by their reason."""
+        """Return the running pods that were not steered, grouped by the reason."""
         groups: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
         for pod, refusal in self._refusals(model):
             if not is_in_turn(pod):
