@@ -61,6 +61,11 @@ class ControlPlane:
         finally:
             self.start_api_server()
 
+    def restart_api_server_without(self, flag: str) -> None:
+        with self.api_server_away():
+            command = self._commands[_API_SERVER]
+            self._commands[_API_SERVER] = [word for word in command if word.partition("=")[0] != flag]
+
     @contextlib.contextmanager
     def scheduler_paused(self) -> Iterator[None]:
         self.scheduler.signal(signal.SIGSTOP)

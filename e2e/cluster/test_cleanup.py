@@ -10,6 +10,8 @@ import yaml
 from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.helm import CHART
+from harness.waiters import until
+from kubectl_plugin.api_objects import GPU_LABEL
 
 RELAYS = {"goal": "pack", "relay": {"vendors": ["nvidia"]}}
 OBSERVES = {"goal": "observe", "config": {"relay": {"accept": []}}}
@@ -105,3 +107,29 @@ def test_a_daemon_outside_the_selector_keeps_its_plugin(cluster):
         cluster.api.patch(f"{pods}/{name}/status", {"status": {"phase": "Running"}})
 
     assert "No device plugin was restarted." in cluster.cleanup().stdout
+
+
+def test_the_documented_permissions_suffice(cluster):
+    policies = [
+        f"{kind}admissionpolic{end}" for kind in ("mutating", "validating") for end in ("ies", "ybindings")
+    ]
+    permissions = {
+        "list": ",".join(["pods", "nodes", "daemonsets", *policies]),
+        "delete": "pods,mutatingadmissionpolicies",
+        "get": "nodes",
+        "patch": "nodes",
+    }
+    kubectl = built("kubectl")
+    for verb, resources in permissions.items():
+        cluster.run(kubectl, "create", "clusterrole", verb, f"--verb={verb}", f"--resource={resources}")
+        cluster.run(kubectl, "create", "clusterrolebinding", verb, f"--clusterrole={verb}", "--user=cleaner")
+    review = {"spec": {"user": "cleaner", "resourceAttributes": {"verb": "patch", "resource": "nodes"}}}
+    reviews = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
+    until(lambda: cluster.api.create(reviews, review)["status"]["allowed"], "the last binding to apply")
+    cluster.api.create("/api/v1/nodes", {"metadata": {"name": "n1", "labels": {GPU_LABEL: "1"}}})
+    cluster.apply(cluster.render(RELAYS)[POLICY])
+
+    assert cluster.cleanup("--as=cleaner").stderr == ""
+
+    assert cluster.policies() == []
+    assert [one["metadata"].get("labels", {}) for one in cluster.api.items("/api/v1/nodes")] == [{}]

@@ -1,4 +1,4 @@
-"""The chart's CEL expressions at the oldest API servers that get them, which know the fewest functions."""
+"""The chart at the oldest API servers, whose CEL has the fewest functions, and at an emulated version."""
 
 from __future__ import annotations
 
@@ -100,3 +100,24 @@ def test_kubernetes_1_34_compiles_and_applies_every_mutating_policy():
             {"path": "/var/lib/numaplace/device-plugins", "type": "DirectoryOrCreate"},
             {"path": "/sys", "type": "Directory"},
         ]
+
+
+def test_a_goal_is_installed_during_an_emulation_and_gets_its_policies_afterwards():
+    scratch, emulation = built("scratch") / "emulation", {"emulated_version": "1.35"}
+    with control_plane(
+        built("controlplane"),
+        built("etcd"),
+        scratch / "plane",
+        nodes=(),
+        server_flags=emulation,
+        controller_flags=emulation,
+    ) as plane:
+        helm = Helm(built("helm"), plane.kubeconfig("admin"), scratch / "helm", release="np", namespace="np")
+        assert "redirects no plugin" in helm.install({**VALUES, "goal": GOALS[0]})
+        helm.upgrade({**VALUES, "goal": GOALS[1]})
+        assert len(names(plane.api, "v1/mutatingwebhookconfigurations")) == 1
+
+        plane.restart_api_server_without("--emulated-version")
+        helm.upgrade({**VALUES, "goal": GOALS[1]})
+        assert names(plane.api, "v1/mutatingadmissionpolicies") == newest("MutatingAdmissionPolicy")
+        assert names(plane.api, "v1/mutatingwebhookconfigurations") == set()
