@@ -18,8 +18,8 @@ import aiohttp
 import yaml
 from cluster import emulated_slices
 from cluster.api import Json
-from cluster.fit_chart import daemon_settings, fit_labels, node_kubeconfig
-from cluster.gated import NAMESPACE, PODS, GatedCluster, denial_of
+from cluster.fit_chart import daemon_settings, fit_labels
+from cluster.gated import NAMESPACE, PODS, GatedCluster, denial_of, node_kubeconfig
 from cluster.kubeconfig import read_credentials
 from cluster.trees import simulate, simulated_hardware
 from demo.emulator.smallplugin import SmallPlugin, device

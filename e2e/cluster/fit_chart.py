@@ -123,18 +123,5 @@ def _terms(cluster: GatedCluster) -> int:
     return len(affinity.get("nodeAffinity", {}).get("preferredDuringSchedulingIgnoredDuringExecution", ()))
 
 
-def node_kubeconfig(cluster: GatedCluster, node: str) -> str:
-    """Return a kubeconfig file with the token that the kubelet would give to the daemon's pod."""
-    account = cluster.rendered("DaemonSet")["spec"]["template"]["spec"]["serviceAccountName"]
-    bound = {"apiVersion": "v1", "kind": "Pod", "name": f"daemon-{node}"}
-    path = f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts/{account}/token"
-    config = yaml.safe_load(cluster.plane.kubeconfig("admin").read_text())
-    granted = cluster.api.create(path, {"spec": {"expirationSeconds": 86400, "boundObjectRef": bound}})
-    config["users"][0]["user"]["token"] = granted["status"]["token"]
-    file = cluster.plane.kubeconfig(f"daemon-{node}")
-    file.write_text(yaml.safe_dump(config))
-    return str(file)
-
-
 def fit_labels(node: Json) -> dict[str, str]:
     return {key: value for key, value in node["metadata"]["labels"].items() if ".numaplace.io/" in key}

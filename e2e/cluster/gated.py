@@ -16,6 +16,7 @@ import subprocess
 from collections import Counter
 from collections.abc import Container, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import yaml
@@ -35,6 +36,7 @@ from harness.pages import get_page, samples_of
 from harness.pods import Pod, unique
 from harness.process import Process
 from harness.waiters import until
+from life.programs import start_scripted
 from numaplace.gate.decide import PROBE_POD
 
 NUMA_NODES, CPUS_EACH, VFS_EACH = 4, 16, 8
@@ -57,7 +59,28 @@ _POD_ADDRESS = "192.0.2.1"
 _EVENTS = re.compile("SyncLoop ADD|Pod admission denied")
 _MOST_NODES = 9
 
+_VALUES = {
+    "image": {"repository": "none"},
+    "config": {"strategy": "least-allocated"},
+    "gate": {"enabled": True, "marker": True},
+}
+
 REPLICAS = ("10.88.0.21", "10.88.0.22")
+
+
+@dataclass(frozen=True, slots=True)
+class WorkerOptions:
+    """How a worker differs from the usual one.
+
+    ``settings`` replace the kubelet's policies and reservations. ``hugepages`` maps a page's KiB to the pages
+    of each NUMA node. With ``vendors``, scripted plugins serve the VFs and GPUs instead of the daemon, which
+    has the chart's whole configuration.
+    """
+
+    kubelet: Path | None = None
+    settings: Mapping[str, object] | None = None
+    hugepages: Mapping[int, int] = field(default_factory=dict)
+    vendors: bool = False
 
 
 def denial_of(pod: Json) -> str:
@@ -85,21 +108,26 @@ class Worker:
         self._log_bytes, self._log_lines = 0, list[str]()
         self._numa_of = simulated_hardware(where.folder / "host").node_of
 
-    def held(self) -> dict[str, podresources.Held]:
-        """Return the resources of each test pod's container."""
+    def containers(self) -> dict[str, dict[str, podresources.Held]]:
+        """Return the resources of each test pod's app containers and sidecars."""
         listed = podresources.list_pods(self._where.outside(POD_RESOURCES))
-        return {pod: boxes["main"] for pod, boxes in listed.items() if not pod.startswith("daemon-")}
+        return {pod: boxes for pod, boxes in listed.items() if not pod.startswith("daemon-")}
+
+    def held(self) -> dict[str, podresources.Held]:
+        """Return the resources of each test pod's container ``main``."""
+        return {pod: boxes["main"] for pod, boxes in self.containers().items()}
 
     def numa_nodes(self) -> dict[str, list[int]]:
-        """Return the NUMA nodes of each pod's CPUs, memory and devices together."""
-        return {
-            pod: sorted(
-                {cpu // self._cpus_each for cpu in held.cpus}
-                | held.memory.get("memory", frozenset())
-                | {self._numa_of[one] for name in (VF, NVIDIA) for one in held.devices.get(name, ())}
-            )
-            for pod, held in self.held().items()
-        }
+        """Return the NUMA nodes of each pod's container ``main``."""
+        return {pod: self.numa_nodes_of(held) for pod, held in self.held().items()}
+
+    def numa_nodes_of(self, *containers: podresources.Held) -> list[int]:
+        """Return the NUMA nodes of these containers' CPUs, memory, hugepages and devices together."""
+        found: set[int] = set()
+        for held in containers:
+            found |= {cpu // self._cpus_each for cpu in held.cpus}.union(*held.memory.values())
+            found |= {self._numa_of[one] for name in (VF, NVIDIA) for one in held.devices.get(name, ())}
+        return sorted(found)
 
     def free(self) -> list[tuple[int, int]]:
         """Return the free CPUs and VFs of each NUMA node. CPU 0 is reserved."""
@@ -152,8 +180,9 @@ class Worker:
 class GatedCluster:
     """Each NUMA node of the ``workers`` has 8 cores of 2 CPUs, 8 GiB, 8 VFs and 4 GPUs."""
 
-    def __init__(self, plane: ControlPlane, stack: contextlib.ExitStack) -> None:
+    def __init__(self, plane: ControlPlane, stack: contextlib.ExitStack, values: Json = _VALUES) -> None:
         self._stack = stack
+        self.values = values
         self.plane = plane
         self.api = plane.api
         self.workers: list[Worker] = []
@@ -163,10 +192,17 @@ class GatedCluster:
     def kubectl(self, *arguments: str, text: str = "") -> str:
         return _run(built("kubectl"), "--kubeconfig", self.plane.kubeconfig("admin"), *arguments, text=text)
 
-    def add_worker(self, numa_nodes: int = NUMA_NODES, *, cpus_each: int = CPUS_EACH) -> Worker:
-        number = len(self.workers) + 1
-        spec = NodeSpec(f"n{number}", number, numa_nodes, cpus_each, built("kubelet"))
-        worker = _worker(self._stack, self, self._stack.enter_context(space(spec, self.plane.folder.parent)))
+    def add_worker(
+        self,
+        numa_nodes: int = NUMA_NODES,
+        *,
+        cpus_each: int = CPUS_EACH,
+        options: WorkerOptions | None = None,
+    ) -> Worker:
+        number, options = len(self.workers) + 1, options or WorkerOptions()
+        spec = NodeSpec(f"n{number}", number, numa_nodes, cpus_each, options.kubelet or built("kubelet"))
+        where = self._stack.enter_context(space(spec, self.plane.folder.parent))
+        worker = _worker(self._stack, self, where, options)
         self.workers.append(worker)
         if self.replicas:
             self.wait_for_devices()
@@ -182,9 +218,8 @@ class GatedCluster:
         self.wait(registered, "the nodes to have their devices", detail=self.workers[-1].daemon.tail)
 
     def install(self, **gate: object) -> None:
-        """Apply the chart without its workloads."""
-        values = {"image": {"repository": "none"}, "config": {"strategy": "least-allocated"}}
-        values["gate"] = {"enabled": True, "marker": True, **gate}
+        """Apply the chart without its workloads, with ``values`` and these of the gate."""
+        values = self.values | {"gate": self.values.get("gate", {}) | gate}
         helm = (built("helm"), "template", "numaplace", CHART, "--namespace", NAMESPACE, "--values", "-")
         self.chart = [one for one in yaml.safe_load_all(_run(*helm, text=json.dumps(values))) if one]
         objects = [one for one in self.chart if one["kind"] not in ("DaemonSet", "Deployment")]
@@ -192,6 +227,10 @@ class GatedCluster:
 
     def rendered(self, kind: str) -> Json:
         return next(one for one in self.chart if one["kind"] == kind)
+
+    def daemon_configuration(self) -> Json:
+        (text,) = self.rendered("ConfigMap")["data"].values()
+        return yaml.safe_load(text)
 
     def kubeconfig(self, workload: str) -> str:
         """Return a kubeconfig file for the service account of the chart's DaemonSet or Deployment."""
@@ -305,16 +344,20 @@ class GatedCluster:
         finally:
             _run("iptables", "--delete", *rule)
 
-    def plugin(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """Run ``kubectl numaplace``."""
-        env = {
+    @property
+    def plugin_env(self) -> dict[str, str]:
+        """The environment in which the kubectl plugin reaches the daemons."""
+        return os.environ | {
             "KUBECTL": str(Path(__file__).with_name("kubectl_exec_here.sh")),
             "REAL_KUBECTL": str(built("kubectl")),
             "DAEMON_PATH": str(COMMAND.parent),
             "KUBECONFIG": str(self.plane.kubeconfig("admin")),
         }
+
+    def plugin(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Run ``kubectl numaplace``."""
         command = [str(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace"), "--container=main", *arguments]
-        return subprocess.run(command, env=os.environ | env, capture_output=True, text=True, check=False)
+        return subprocess.run(command, env=self.plugin_env, capture_output=True, text=True, check=False)
 
     def doctor(self) -> str:
         """Return the findings of ``kubectl numaplace doctor`` as JSON, whose lines are not wrapped."""
@@ -405,21 +448,39 @@ class GatedCluster:
 
 
 @contextlib.contextmanager
-def gated_cluster(scratch: Path) -> Iterator[GatedCluster]:
-    """Run the cluster until the block ends. The gate is not started yet."""
+def gated_cluster(
+    scratch: Path, *, values: Json = _VALUES, workers: Sequence[Mapping[str, object]] = ()
+) -> Iterator[GatedCluster]:
+    """Run the cluster until the block ends. The gate is not started yet.
+
+    ``values`` are the chart's. ``workers`` are arguments of ``add_worker``, instead of the usual workers.
+    """
     names = [f"n{number}" for number in range(1, _MOST_NODES + 1)]
     add_addresses()
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(webhook_control_plane(scratch, names))
-        cluster = GatedCluster(plane, stack)
+        cluster = GatedCluster(plane, stack, values)
         stack.callback(cluster.stop_gate)
         plane.api.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
         cluster.install()
         _announce_gate(cluster)
-        for _ in range(int(setting("NODES", "2"))):
-            cluster.add_worker()
+        for arguments in workers or [{}] * int(setting("NODES", "2")):
+            cluster.add_worker(**arguments)
         cluster.wait_for_devices()
         yield cluster
+
+
+def node_kubeconfig(cluster: GatedCluster, node: str) -> str:
+    """Return a kubeconfig file with the token that the kubelet would give to the daemon's pod."""
+    account = cluster.rendered("DaemonSet")["spec"]["template"]["spec"]["serviceAccountName"]
+    bound = {"apiVersion": "v1", "kind": "Pod", "name": f"daemon-{node}"}
+    path = f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts/{account}/token"
+    config = yaml.safe_load(cluster.plane.kubeconfig("admin").read_text())
+    granted = cluster.api.create(path, {"spec": {"expirationSeconds": 86400, "boundObjectRef": bound}})
+    config["users"][0]["user"]["token"] = granted["status"]["token"]
+    file = cluster.plane.kubeconfig(f"daemon-{node}")
+    file.write_text(yaml.safe_dump(config))
+    return str(file)
 
 
 def add_addresses() -> None:
@@ -450,37 +511,64 @@ def _pair_threads(host: Path) -> None:
         (topology / "thread_siblings_list").write_text(f"{first},{first + 1}\n")
 
 
-def _worker(stack: contextlib.ExitStack, cluster: GatedCluster, where: Space) -> Worker:
+def _reserve_hugepages(host: Path, pages_by_kib: Mapping[int, int]) -> None:
+    numa_nodes = list((host / "sys/devices/system/node").glob("node[0-9]*"))
+    for kib, pages in pages_by_kib.items():
+        counts = dict.fromkeys(numa_nodes, pages) | {host / "sys/kernel/mm": pages * len(numa_nodes)}
+        for parent, count in counts.items():
+            pool = parent / f"hugepages/hugepages-{kib}kB"
+            pool.mkdir(exist_ok=True)
+            (pool / "nr_hugepages").write_text(f"{count}\n")
+
+
+def _start_vendors(stack: contextlib.ExitStack, where: Space, directory: Path) -> None:
+    devices = simulated_hardware(where.folder / "host").devices
+    for vendor, resource in (("sriov", VF), ("nvidia", NVIDIA)):
+        served = {resource: devices[resource]}
+        stack.callback(
+            start_scripted(vendor, served, directory=directory, folder=where.folder / "kubelet").kill
+        )
+
+
+def _worker(
+    stack: contextlib.ExitStack, cluster: GatedCluster, where: Space, options: WorkerOptions
+) -> Worker:
     name, host = where.spec.name, where.folder / "host"
     _pair_threads(host)
+    _reserve_hugepages(host, options.hugepages)
     runtime = StubRuntime(where.folder / "cri.sock")
     stack.callback(runtime.stop)
     extra: dict[str, object] = {"maxPods": 250}
     if kubelet_minor(where.spec.kubelet) in (33, 34):
         # Their resize panics without pod cgroups (doPodResizeAction). Later, the feature is locked.
         extra["featureGates"] = {"InPlacePodVerticalScaling": False}
-    options = KubeletOptions(POLICY, static_cpu_manager=True, static_memory_manager=True, extra=extra)
-    kubelet = Kubelet(
-        where, plane=cluster.plane, runtime_socket=runtime.socket, settings=options.configuration()
-    )
+    usual = KubeletOptions(POLICY, static_cpu_manager=True, static_memory_manager=True).configuration()
+    settings = {**(options.settings or usual), **extra}
+    kubelet = Kubelet(where, plane=cluster.plane, runtime_socket=runtime.socket, settings=settings)
     stack.callback(kubelet.kill)
     kubelet.start()
-    (rendered,) = cluster.rendered("ConfigMap")["data"].values()
-    configuration = {
-        "strategy": STRATEGY,
-        "variables": True,
-        "gate": yaml.safe_load(rendered)["gate"],
-        "resources": [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)],
-        "kubelet": kubelet.paths,
-        "host": {f"{tree}fs": str(host / tree) for tree in ("sys", "proc", "dev")}
-        | {"deviceInfoDirectory": str(host / "devinfo")},
-        "cluster": {"enabled": True},
-    }
+    if options.vendors:
+        _start_vendors(stack, where, Path(kubelet.paths["devicePluginDirectory"]))
+        configuration = cluster.daemon_configuration()
+    else:
+        configuration = {
+            "strategy": STRATEGY,
+            "variables": True,
+            "gate": cluster.daemon_configuration()["gate"],
+            "resources": [{"name": name, **SOURCES[name]} for name in (VF, NVIDIA)],
+            "cluster": {"enabled": True},
+        }
+    configuration["kubelet"] = kubelet.paths
+    configuration["host"] = {f"{tree}fs": str(host / tree) for tree in ("sys", "proc", "dev")}
+    configuration["host"]["deviceInfoDirectory"] = str(host / "devinfo")
     env = {"KUBECONFIG": cluster.kubeconfig("DaemonSet"), "NODE_NAME": name}
     daemon = Daemon(where.folder / "daemon", configuration, env=env, host="")
-    stack.callback(daemon.kill)
-    daemon.start()
     ports = [{"name": "http", "containerPort": daemon.port}]
     args = ["--config", str(daemon.config_file)]
     cluster.stand_in("DaemonSet", f"daemon-{name}", ports=ports, args=args, nodeName=name)
+    if options.vendors:
+        # The chart's policy lets only this token write the node's fit labels.
+        daemon.env["KUBECONFIG"] = node_kubeconfig(cluster, name)
+    stack.callback(daemon.kill)
+    daemon.start()
     return Worker(where, kubelet, daemon, runtime)

@@ -168,6 +168,12 @@ class Kubelet:
         self._binary = binary
         self._restart(self._settings)
 
+    def restart_with(self, changes: Mapping[str, object]) -> None:
+        """Restart it with changed settings, and with its managers' state."""
+        self.kill()
+        self._settings = self._settings | dict(changes)
+        self.start()
+
     def _restart(self, settings: dict[str, object]) -> None:
         self.kill()
         forget_policies(self._space.outside(STATE))

@@ -8,30 +8,28 @@ from collections.abc import Mapping
 
 import yaml
 from cluster.fresh import Fresh, Operator
-from cluster.shell import REPOSITORY
+from cluster.shell import REPOSITORY, Bash
 from cluster.testsite import NodeSite, merged
 from docs.doc_commands import blocks, excerpts, shows
 from harness.waiters import until
 
 
-class Section:
+class Commands:
     """A document's section, up to the next heading. git and docker are skipped: the nodes have the image.
 
     A command must print the output that the section shows for it.
     """
 
-    def __init__(
-        self, fresh: Fresh, document: str, heading: str, replaced: Mapping[str, str] | None = None
-    ) -> None:
+    def __init__(self, shell: Bash, document: str, heading: str, replaced: Mapping[str, str]) -> None:
         _, text = re.split(rf"^#+ {heading}\n", (REPOSITORY / document).read_text(), flags=re.MULTILINE)
         text = re.split(r"^##+ ", text, flags=re.MULTILINE)[0]
-        for old, new in {"worker-1": fresh.site.node.name, "/usr/local/": "", **(replaced or {})}.items():
+        for old, new in replaced.items():
             text = text.replace(old, new)
-        file = fresh.checkout / "section.md"
+        file = shell.folder / "section.md"
         file.write_text(text)
         self.yaml = [yaml.safe_load(block) for language, block in blocks(file) if language == "yaml"]
         self._left = deque(one for one in excerpts(file) if not one[0].startswith(("git ", "docker ")))
-        self._shell = fresh.shell
+        self._shell = shell
         self._last = ""
 
     def __len__(self) -> int:
@@ -47,11 +45,26 @@ class Section:
             if (through in self._last) if through else not self._left:
                 return output
 
+    def next_output(self) -> str:
+        """Run the next command, and return its output, whatever the section shows."""
+        self._last, _ = self._left.popleft()
+        return self.repeat()
+
     def repeat(self) -> str:
         """Run the last command again, and return its output."""
         said = self._shell(self._last)
         print(f"$ {self._last}\n{said.out}{said.err}")
         return said.out + said.err
+
+
+class Section(Commands):
+    """The commands for the first node of a fresh cluster."""
+
+    def __init__(
+        self, fresh: Fresh, document: str, heading: str, replaced: Mapping[str, str] | None = None
+    ) -> None:
+        own = {"worker-1": fresh.site.node.name, "/usr/local/": ""}
+        super().__init__(fresh.shell, document, heading, own | dict(replaced or {}))
 
 
 def write_values(fresh: Fresh, values: object) -> None:

@@ -55,6 +55,7 @@ declare -A needs=(
     [test_runtimes.py]="kubelet pause containerd crio pinns"
     [test_scheduler.py]="$site scheduler"
     [test_workstation.py]=controlplane
+    [test_stories.py]="$gated older_kubelet"
 )
 # Command and Debian package.
 needed="runc runc

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -20,17 +21,17 @@ class Said:
     err: str
 
 
-class Shell:
-    """Runs command lines in ``folder``."""
+class Bash:
+    """Runs command lines in ``folder``, with ``programs`` by their names first on the PATH."""
 
-    def __init__(self, site: Site, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, folder: Path, programs: Mapping[str, Path], env: Mapping[str, str]) -> None:
+        self.folder = folder
         tools = folder / "bin"
         tools.mkdir(exist_ok=True)
-        for name, binary in (("kubectl", site.kubectl_binary), ("helm", site.helm.binary)):
+        for name, binary in programs.items():
             (tools / name).unlink(missing_ok=True)
             (tools / name).symlink_to(binary)
-        kept = {name: value for name, value in site.helm.env.items() if not name.startswith("NUMAPLACE_")}
+        kept = {name: value for name, value in env.items() if not name.startswith("NUMAPLACE_")}
         path = [str(tools), str(REPOSITORY / "kubectl-plugin"), os.environ["PATH"]]
         self._env = {**kept, "PATH": os.pathsep.join(path)}
 
@@ -38,7 +39,7 @@ class Shell:
         """Run a command line, and assert that its exit code is ``fails``."""
         done = subprocess.run(
             ["bash", "-o", "pipefail", "-c", line],
-            cwd=self._folder,
+            cwd=self.folder,
             env=self._env,
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -48,3 +49,8 @@ class Shell:
         )
         assert done.returncode == fails, f"{line}: {done.returncode}: {done.stdout}{done.stderr}"
         return Said(done.stdout, done.stderr)
+
+
+class Shell(Bash):
+    def __init__(self, site: Site, folder: Path) -> None:
+        super().__init__(folder, {"kubectl": site.kubectl_binary, "helm": site.helm.binary}, site.helm.env)

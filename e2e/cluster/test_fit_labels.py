@@ -19,13 +19,12 @@ from cluster.fit_chart import (
     fit_labels,
     has_mutating_policies,
     labelled_namespace,
-    node_kubeconfig,
     policies,
     printed_affinity,
     rendered,
     webhook_calls,
 )
-from cluster.gated import MARKER, NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of
+from cluster.gated import MARKER, NUMA_NODES, PODS, POLICY, GatedCluster, Worker, denial_of, node_kubeconfig
 from cluster.mutating_webhook import LATE_PATCH, PATCH, mutating_webhook
 from harness.hardware import NVIDIA, VF
 from harness.pods import Pod

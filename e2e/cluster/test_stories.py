@@ -1,0 +1,246 @@
+"""The five stories of KEP-6007 on real kubelets, with the settings and commands of docs/steering.md.
+
+No manifest has the marker: the namespace's label adds it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+import pytest
+from cluster.builds import built
+from cluster.gated import PODS, Worker
+from cluster.kep_rule import LEAST, LOWEST_ID, MOST, Machine
+from cluster.story_cluster import NUMA_NODES, StoryCluster, allocatable, story_cluster
+from docs.stories_page import KUBELET, STORIES
+from harness.hardware import NVIDIA, VF
+from harness.pods import Container, Pod, unique
+
+pytestmark = pytest.mark.timeout(600)
+
+Limits = Mapping[str, str | int]
+SMALL_PAGES, LARGE_PAGES = "hugepages-2Mi", "hugepages-1Gi"
+
+
+def limits(cpu: int | str, mib: int, more: Limits | None = None) -> Limits:
+    return {"cpu": cpu, "memory": f"{mib}Mi", **(more or {})}
+
+
+def shape(name: str, *apps: Limits, init: Limits | None = None, sidecar: Limits | None = None) -> Pod:
+    containers = (Container(*one) for one in zip(("main", "second"), apps, strict=False))
+    inits = [Container("prepare", init, ends=True)] if init else []
+    sidecars = [Container("sidecar", sidecar, sidecar=True)] if sidecar else []
+    return Pod(name, tuple(containers), (*inits, *sidecars))
+
+
+LOGGER = limits("100m", 64)
+DPDK = shape("dpdk", limits(4, 256, {SMALL_PAGES: "128Mi", VF: 1}), init=limits(1, 64))
+RADIO = shape(
+    "radio",
+    limits(4, 256, {LARGE_PAGES: "1024Mi", VF: 1}),
+    limits(2, 128, {SMALL_PAGES: "128Mi"}),
+    sidecar=LOGGER,
+)
+ROUTER = shape("router", limits(2, 128, {VF: 2}), init=limits("100m", 64, {VF: 1}), sidecar=limits(2, 64))
+POSTGRES = limits(4, 512, {SMALL_PAGES: "256Mi"})
+DATABASE = shape("database", POSTGRES, init=POSTGRES, sidecar=LOGGER)
+JOB = shape("job", limits(4, 256), limits(2, 128), init=limits(4, 256), sidecar=LOGGER)
+INFERENCE = shape(
+    "inference", limits(2, 256, {NVIDIA: 1}), init=limits("100m", 64, {NVIDIA: 1}), sidecar=LOGGER
+)
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[StoryCluster]:
+    with story_cluster(built("scratch")) as running:
+        yield running
+
+
+@pytest.fixture(params=["1.37", "1.34"])
+def worker(cluster: StoryCluster, request: pytest.FixtureRequest) -> Iterator[Worker]:
+    yield cluster.gated.workers[request.param_index]
+    cluster.gated.clear()
+
+
+def on(worker: Worker, pod: Pod) -> dict:
+    manifest = pod.manifest()
+    manifest["spec"]["nodeSelector"] = {"kubernetes.io/hostname": worker.name}
+    return manifest
+
+
+def homes(worker: Worker) -> dict[str, list[int]]:
+    """Return the NUMA nodes of all containers of each pod, from PodResources List."""
+    return {pod: worker.numa_nodes_of(*boxes.values()) for pod, boxes in worker.containers().items()}
+
+
+class Play:
+    """A story on one worker. Each new pod must be where the KEP's rule puts it.
+
+    ``alone`` counts the pods that the kubelet alone would have put elsewhere in the same state, and
+    ``decided_by_weights`` those that each other string of weights would.
+    """
+
+    def __init__(self, cluster: StoryCluster, worker: Worker, number: int, *other_weights: str) -> None:
+        self._gated, self._worker, self._story = cluster.gated, worker, STORIES[number]
+        self._machine = Machine(allocatable())
+        self.alone = 0
+        self.decided_by_weights = dict.fromkeys(other_weights, 0)
+        cluster.upgrade_to(self._story)
+
+    def create(self, *shapes: Pod) -> list[str]:
+        """Create the pods without waiting in between; return their names in the order of their arrival."""
+        pods = {pod.name: pod for pod in (replace(one, name=unique(one.name)) for one in shapes)}
+        for pod in pods.values():
+            self._gated.api.create(PODS, on(self._worker, pod))
+        self._gated.wait_running(len(self._machine.pods) + len(pods))
+        arrivals = list(dict.fromkeys(self._worker.arrivals(pods)))
+        for name in arrivals:
+            self._expect(pods[name])
+        expected = {name: [numa] for name, (numa, _) in self._machine.pods.items()}
+        assert homes(self._worker) == expected, self._gated.metric("bindings_total")
+        listed = self._worker.containers()
+        assert all(listed[name].keys() == set(pod.lasting_containers) for name, pod in pods.items())
+        return arrivals
+
+    def _expect(self, pod: Pod) -> None:
+        machine, sign = self._machine, {"pack": MOST, "spread": LEAST}[self._story.goal]
+        numa = machine.choice(pod, sign, self._story.weights)
+        self.alone += machine.choice(pod, LOWEST_ID) != numa
+        for weights in self.decided_by_weights:
+            self.decided_by_weights[weights] += machine.choice(pod, sign, weights) != numa
+        machine.pods[pod.name] = (numa, pod)
+
+    def delete(self, *names: str) -> None:
+        for name in names:
+            self._gated.api.delete(f"{PODS}/{name}", grace_seconds=0)
+            del self._machine.pods[name]
+        self._gated.wait(lambda: homes(self._worker).keys() == self._machine.pods.keys(), "the pods to go")
+
+    def numa_nodes(self, names: list[str]) -> list[int]:
+        return [self._machine.pods[name][0] for name in names]
+
+
+TWO_EACH = dict.fromkeys(range(NUMA_NODES), 2)
+
+
+def test_story_1_network_functions_are_balanced(cluster: StoryCluster, worker: Worker) -> None:
+    play = Play(cluster, worker, 1)
+    replicas = play.create(*[DPDK] * 12)
+    assert Counter(play.numa_nodes(replicas)) == TWO_EACH
+    play.delete(*replicas[1::3])
+    play.create(*[RADIO, ROUTER] * 4)
+    assert play.alone >= 15
+
+
+def test_story_2_jobs_are_consolidated(cluster: StoryCluster, worker: Worker) -> None:
+    play = Play(cluster, worker, 2)
+    large = shape("large", limits(20, 1024, {LARGE_PAGES: "2048Mi"}), limits(10, 512))
+    first = play.create(large, large)
+    assert play.numa_nodes(play.create(JOB)) == [2]
+    play.delete(*first)
+    assert play.numa_nodes(play.create(JOB, DATABASE, JOB, JOB)) == [2] * 4
+    assert play.numa_nodes(play.create(large, large)) == [0, 1]
+
+
+def test_story_3_database_replicas_are_spread(cluster: StoryCluster, worker: Worker) -> None:
+    play = Play(cluster, worker, 3)
+    replicas = play.create(*[DATABASE] * 12)
+    assert Counter(play.numa_nodes(replicas)) == TWO_EACH
+    failed = replicas[4]
+    home = play.numa_nodes([failed])
+    play.delete(failed)
+    assert play.numa_nodes(play.create(DATABASE)) == home
+    assert "no problem found" in cluster.page("Label the namespaces", worker).run()
+
+
+def test_story_4_gpus_outweigh_cpus(cluster: StoryCluster, worker: Worker) -> None:
+    play = Play(cluster, worker, 4, "")
+    assert play.numa_nodes(play.create(shape("preprocess", limits(24, 2048, {NVIDIA: 1})))) == [0]
+    train = shape("train", limits(6, 256, {NVIDIA: 2}), limits(4, 128, {NVIDIA: 1}), init=limits(2, 64))
+    assert play.numa_nodes(play.create(train)) == [1]
+    assert play.numa_nodes(play.create(INFERENCE, INFERENCE)) == [1, 0]
+    assert play.decided_by_weights[""]
+
+
+def test_story_5_only_free_vfs_count(cluster: StoryCluster, worker: Worker) -> None:
+    play = Play(cluster, worker, 5, "", "cpu=0,memory=0")
+    busy = limits(16, 2048, {SMALL_PAGES: "640Mi", LARGE_PAGES: "2048Mi", VF: 1})
+    gateways = [shape("gateway", limits(2, 128, {VF: count})) for count in (6, 4, 5, 3, 4)]
+    play.create(gateways[0], shape("busy", busy), *gateways[1:])
+    assert play.numa_nodes(play.create(DPDK, RADIO)) == [1, 1]
+    play.create(ROUTER, DPDK, RADIO, DPDK)
+    assert all(play.decided_by_weights.values()), play.decided_by_weights
+
+
+# Changing the scope of a used node.
+
+PAIR = shape("pair", limits(4, 256, {VF: 1}), limits(4, 256, {SMALL_PAGES: "128Mi"}), sidecar=LOGGER)
+WIDE = shape("wide", limits(20, 256), limits(20, 256))
+"""Each container fits a NUMA node, but the pod does not."""
+
+CONTAINER_SCOPE = {"topologyManagerScope": "container"}
+DEFAULTS = CONTAINER_SCOPE | {
+    "topologyManagerPolicy": "none",
+    "cpuManagerPolicy": "none",
+    "memoryManagerPolicy": "None",
+    "reservedSystemCPUs": "",
+    "reservedMemory": [],
+}
+
+
+def deploy(cluster: StoryCluster, worker: Worker, pod: Pod, replicas: int) -> None:
+    cluster.gated.deploy(pod.name, {}, replicas=replicas, **on(worker, pod)["spec"])
+
+
+def rejected_by_the_check(cluster: StoryCluster, worker: Worker) -> list[str]:
+    """Return the Deployments whose pods the page's check rejects."""
+    output = cluster.page("Check the sizes of your pods", worker).next_output()
+    return re.findall(r"(?m)^ *\d+ +(?:default/)?([a-z]+)-\S+ +\S+ +no$", output)
+
+
+@pytest.mark.parametrize("before", [CONTAINER_SCOPE, DEFAULTS], ids=["scope container", "policy none"])
+def test_the_page_changes_the_scope_without_a_rejection(
+    cluster: StoryCluster, worker: Worker, before: Mapping[str, object]
+) -> None:
+    gated, rejections = cluster.gated, len(worker.rejections())
+    cluster.upgrade_to(STORIES[1])
+    with worker.kubelet.running_with(before):
+        cluster.wait_until_steering(worker)
+        for pod, replicas in ((PAIR, 3), (DATABASE, 3), (WIDE, 1)):
+            deploy(cluster, worker, pod, replicas)
+        gated.wait_running(7)
+
+        assert rejected_by_the_check(cluster, worker) == ["wide"]
+        gated.kubectl("set", "resources", "deployment/wide", "--limits=cpu=12", "--requests=cpu=12")
+        gated.wait(lambda: not rejected_by_the_check(cluster, worker), "the smaller pod to replace it")
+        cluster.page("Check the sizes of your pods", worker).run()
+
+        with cluster.daemon_set():
+            cluster.page("Drain the node", worker).run()
+        assert not homes(worker)
+    # The kubelet has restarted with the page's settings, and without its managers' state.
+    cluster.wait_until_steering(worker)
+    cluster.page("Configure the kubelet", worker).run()
+    gated.wait_running(7)
+    placed = homes(worker)
+    assert all(len(numa) == 1 for numa in placed.values()), placed
+    assert {numa for (numa,) in placed.values()} == set(range(NUMA_NODES)), placed
+    assert len(worker.rejections()) == rejections
+
+
+def test_without_the_drain_the_new_scope_stops_a_running_pod(cluster: StoryCluster, worker: Worker) -> None:
+    """The reason for the page's warning."""
+    gated = cluster.gated
+    cluster.upgrade_to(STORIES[1])
+    with worker.kubelet.running_with(CONTAINER_SCOPE):
+        cluster.wait_until_steering(worker)
+        gated.api.create(PODS, on(worker, PAIR))
+        gated.wait_running(1)
+        assert len(homes(worker)["pair"]) > 1
+        worker.kubelet.restart_with({"topologyManagerScope": KUBELET["topologyManagerScope"]})
+        gated.wait(lambda: gated.phases()["Failed"], "the kubelet to reject the pod")
+        assert gated.pods()["pair"]["status"]["reason"] == "TopologyAffinityError"
+    cluster.wait_until_steering(worker)
