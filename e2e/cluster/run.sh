@@ -41,6 +41,7 @@ declare -A needs=(
     [test_gate_churn.py]=$gated
     [test_gate_cost.py]="$gated webhook"
     [test_gate_faults.py]=$gated
+    [test_gate_init_containers.py]=$gated
     [test_gate_kep.py]=$gated
     [test_gate_mutating.py]="etcd helm servers_30 servers_34"
     [test_gate_twin.py]=$gated

@@ -18,6 +18,10 @@ def replica(name):
 
 async def bound_and_admitted(site, api, served, pod):
     assert (await turn(served, pod))["verdict"] == "allow"
+    return await admitted(site, api, served, pod)
+
+
+async def admitted(site, api, served, pod):
     document = manifest(pod) | bound(manifest(pod))
     api.put(document)
     await known(served, pod.name)
@@ -31,8 +35,8 @@ async def bound_and_admitted(site, api, served, pod):
 async def test_one_replica_is_rejected_and_its_replacements_are_denied_for_a_while(root, api):
     site = gpu_site(root)
     async with gated(site, marker=True, env=env_of(site, api)) as served:
-        admitted = [await bound_and_admitted(site, api, served, replica(name)) for name in "abcd"]
-        assert admitted == [True, True, True, False]
+        results = [await bound_and_admitted(site, api, served, replica(name)) for name in "abcd"]
+        assert results == [True, True, True, False]
         await ended(served, "gone")
         for name in "ef":
             response = await turn(served, replica(name))
@@ -43,3 +47,17 @@ async def test_one_replica_is_rejected_and_its_replacements_are_denied_for_a_whi
         await quiet(served)
         assert (await turn(served, replica("e")))["verdict"] == "allow"
         assert served.steerer.suspension.trips == 0
+
+
+async def test_on_a_slow_node_no_replacement_passes_unchecked(root, api):
+    """Two replicas pass as busy behind a pod that is not bound yet. The first rejection ends that."""
+    site = gpu_site(root)
+    async with gated(site, marker=True, env=env_of(site, api)) as served:
+        for name in "abc":
+            assert await bound_and_admitted(site, api, served, replica(name))
+        await ended(served, "admitted", 3)
+        assert (await turn(served, spec("slow", box(cpus=4))))["verdict"] == "allow"
+        for name in "de":
+            assert (await turn(served, replica(name), waitSeconds=0.01))["verdict"] == "busy"
+        assert not await admitted(site, api, served, replica("d"))
+        assert (await turn(served, replica("f"), waitSeconds=1))["verdict"] == "reject"

@@ -21,27 +21,32 @@ from numaplace.util.recent import Recent
 MAX_PRECEDENTS = 32
 """The most precedents to keep, one for each distinct set of requests.
 
-Each pod whose admission is uncertain is compared with all of them.
+A pod that arrives during a burst is compared with all of them.
 """
 
 
 class Precedents:
-    """Only pods with an uncertain verdict become precedents.
+    """Only pods with an uncertain verdict become precedents. That includes pods that passed unchecked.
 
     The rejections of other pods have transient causes, such as a plugin's restart.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._uncertain = Recent[PodUid, Pod](limit=128)
+        self._uncertain = Recent[PodUid, Pod](limit=256)
         self._precedents: deque[Precedent] = deque(maxlen=MAX_PRECEDENTS)
 
-    def planned(self, pod: Pod, turn: Turn) -> None:
-        """Note a pod's latest verdict."""
+    def announced(self, pod: Pod) -> None:
+        """Note a pod that the gate may bind. Its verdict is uncertain, unless ``answered`` says otherwise."""
+        self._uncertain.put(pod.uid, pod)
+
+    def answered(self, pod: Pod, turn: Turn) -> None:
         if turn.is_certain:
             self._uncertain.pop(pod.uid, None)
-        else:
-            self._uncertain.put(pod.uid, pod)
+
+    def has_one_for(self, pod: Pod) -> bool:
+        now = self._clock()
+        return any(now < one.until_seconds and same_shape(one.pod, pod) for one in self._precedents)
 
     def rejected(self, uid: PodUid, read_state: Callable[[], ManagersState | StateUnknown]) -> None:
         """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""

@@ -156,7 +156,6 @@ class Shell:
     async def _plan(self, job: MakePlan) -> m.Planned:
         planner, pod = self._planner, job.entry.pod
         turn = await planner.plan(pod, job.state, until_seconds=job.entry.until, stale=job.stale)
-        planner.precedents.planned(pod, turn)
         name_conflict = pod.key in self._context.state.listed.entries
         denial = planner.denial(pod, turn, job.state)
         return m.Planned(turn, grants_of(pod.in_order, planner.model), denial, name_conflict)
