@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import re
 import shutil
@@ -10,6 +11,8 @@ from typing import Any
 
 import pytest
 import yaml
+from numaplace.cli.console import Console
+from numaplace.cli.main import main
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document
 from numaplace.simulate.simulator.run import simulate
@@ -57,6 +60,14 @@ def test_fewer_weights_miss_the_story(number: int, weights: str) -> None:
     scenario = yaml.safe_load(STORIES[number].scenario.read_text())
     scenario["placement"]["weights"] = weights
     assert homes(scenario) == [[0]]
+
+
+@pytest.mark.parametrize("number", [4, 5])
+def test_a_worked_example_gives_steering_as_its_only_reason(number: int) -> None:
+    out = io.StringIO()
+    assert main(["simulate", str(STORIES[number].scenario)], Console(out=out, err=io.StringIO(), env={})) == 0
+    reasons = [line.strip() for line in out.getvalue().splitlines() if "reason:" in line]
+    assert reasons == ["reason: steered: NUMA 0 withheld, else NUMA 0"]
 
 
 def test_the_values_and_the_annotation_agree_with_the_table_and_the_kubelet() -> None:

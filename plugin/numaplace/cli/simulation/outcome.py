@@ -118,7 +118,7 @@ def _decided_by(step: Created, container: ContainerResult) -> str:
     one = steered.get(container.name, steered.get(""))
     if one is None:
         return _why(container)
-    steers = any(resource in one.decision.withheld for resource in container.devices)
+    steers = any(resource in one.decision.withheld for resource in (*container.devices, MARKER))
     lines = [_steered(one, container), _by_plugin(container) if steers else _why(container)]
     return "\n".join(line for line in lines if line not in ("", NOTHING))
 
