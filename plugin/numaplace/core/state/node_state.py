@@ -26,6 +26,7 @@ from numaplace.core.state.attribution import (
     may_still_request,
 )
 from numaplace.core.state.claims import Claims
+from numaplace.core.state.last_holders import LastHolders
 from numaplace.core.state.ledger import Grant, GrantLedger
 from numaplace.core.state.list_change import ListChange
 from numaplace.core.state.pod_logs import PodLogs
@@ -63,6 +64,7 @@ class NodeState:
     The count restarts at each grant of the resource. Such Lists indicate that the kubelet calls another
     plugin for the resource.
     """
+    last_holders: LastHolders = field(default_factory=LastHolders)
     located: LocatedResources = field(default_factory=dict)
     """The kind and the PCI positions of the devices of all resources, including those of other plugins."""
     listed: ListChange = field(default_factory=ListChange)
@@ -107,6 +109,7 @@ class NodeState:
             listed=change,
             ledger=ledger,
             bypass_counts=self._bypass_counts_after(change),
+            last_holders=self.last_holders.after_list(self.listed, change),
             logs=logs,
             version=self.version + (not same),
             _memo=_Memo(self._memo.contributions),
@@ -119,7 +122,9 @@ class NodeState:
         more = {
             name: self.bypass_counts.get(name, 0) + 1
             for name, ids in change.devices.added.items()
-            if name in self.devices and ids - granted.get(name, NO_IDS)
+            if name in self.devices
+            and (ungranted := ids - granted.get(name, NO_IDS))
+            and ungranted - self.last_holders.returned(change, name)
         }
         return {**self.bypass_counts, **more} if more else self.bypass_counts
 

@@ -1,0 +1,42 @@
+"""Tells a pod that a restarted kubelet lists again from a pod that got its devices from another plugin.
+
+A restarted kubelet serves PodResources before it has admitted its running pods again. So such a pod vanishes
+from one List, and returns in a later one with its old devices, without any Allocate call. That looks as if
+the kubelet had bypassed numaplace. The difference is that the same pod was the devices' last holder.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from numaplace.core.model.names import DeviceId, PodKey, ResourceName
+from numaplace.core.state.list_change import ListChange
+
+_Device = tuple[ResourceName, DeviceId]
+
+
+@dataclass(frozen=True, slots=True)
+class LastHolders:
+    """For each device, the last pod that had it when that pod vanished from a List."""
+
+    _pods: Mapping[_Device, PodKey] = field(default_factory=dict)
+
+    def after_list(self, before: ListChange, change: ListChange) -> LastHolders:
+        vanished = dict(_holdings(before, change.pods.gone))
+        return LastHolders({**self._pods, **vanished}) if vanished else self
+
+    def returned(self, change: ListChange, resource: ResourceName) -> set[DeviceId]:
+        """Return the devices of this resource that the List's new or changed pods have held before."""
+        return {
+            device[1]
+            for device, pod in _holdings(change, change.pods.changed)
+            if device[0] == resource and self._pods.get(device) == pod
+        }
+
+
+def _holdings(listed: ListChange, pods: Iterable[PodKey]) -> Iterator[tuple[_Device, PodKey]]:
+    for pod in pods:
+        containers = (container for entry in listed.entries.get(pod, ()) for container in entry.containers)
+        for container in containers:
+            yield from (((block.resource, id_), pod) for block in container.devices for id_ in block.ids)
