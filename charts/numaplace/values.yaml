@@ -88,7 +88,7 @@ gate:
   injectMarker: null
   # Prefixes of extended resources that do not count as devices for injectMarker and the node affinity.
   markerIgnores: [devices.kubevirt.io/, vpc.amazonaws.com/pod-eni]
-  # Deny a binding that the kubelet is certain to reject, for pods of these schedulers. Empty: never deny.
+  # Deny a binding that the kubelet would reject, for pods of these schedulers. Empty: never deny.
   denySchedulers: [default-scheduler]
   # Experimental: nominate a node that fits for a denied pod. Grants patch on pods/status, which a
   # ValidatingAdmissionPolicy limits to status.nominatedNodeName.

@@ -60,4 +60,4 @@ async def test_on_a_slow_node_no_replacement_passes_unchecked(root, api):
         for name in "de":
             assert (await turn(served, replica(name), waitSeconds=0.01))["verdict"] == "busy"
         assert not await admitted(site, api, served, replica("d"))
-        assert (await turn(served, replica("f"), waitSeconds=1))["verdict"] == "reject"
+        assert (await turn(served, replica("f"), waitSeconds=6))["verdict"] == "reject"

@@ -52,9 +52,12 @@ class Precedents:
         """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""
         if (pod := self._uncertain.pop(uid, None)) is None:
             return
+        state = read_state()
         for older in [one for one in self._precedents if same_shape(one.pod, pod)]:
             self._precedents.remove(older)
-        self._precedents.append(Precedent(pod, read_state(), self._clock() + PRECEDENT_SECONDS))
+            if isinstance(state, StateUnknown):
+                state = older.state  # The state is often unknown while another pod is under admission.
+        self._precedents.append(Precedent(pod, state, self._clock() + PRECEDENT_SECONDS))
 
     def cause_for(self, pod: Pod, turn: Turn, state: ManagersState) -> str:
         """Return why the kubelet would reject the pod as it did an earlier one; empty without a precedent."""
