@@ -7,6 +7,7 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.state.last_holders import READMISSION_SECONDS
 from numaplace.core.state.node_state import NodeState
 
 GPU = "nvidia.com/gpu"
@@ -37,3 +38,12 @@ def test_after_a_kubelets_restart(noticed, listed, bypasses):
         state = after_list(state)
     state = after_list(state.kubelet_restarted(now_seconds=0.0))
     assert after_list(state, **listed).bypass_counts.get(GPU, 0) == bypasses
+
+
+@pytest.mark.parametrize("restarted_at", [None, -READMISSION_SECONDS - 1], ids=["never", "long ago"])
+def test_without_a_recent_restart_a_namesake_with_the_same_gpu_has_bypassed_us(restarted_at):
+    state = NodeState(NumaTopology(nodes=(0,))).with_devices(GPU, [Device("a", (0,))])
+    if restarted_at is not None:
+        state = state.kubelet_restarted(now_seconds=restarted_at)
+    state = after_list(after_list(state, database="a"))
+    assert after_list(state, database="a").bypass_counts == {GPU: 1}

@@ -9,9 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from math import inf
 
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.state.list_change import ListChange
+
+READMISSION_SECONDS = 120.0
+"""Pods return within this time after a restart. A later pod with an old name and its old devices is new."""
 
 _Device = tuple[ResourceName, DeviceId]
 
@@ -21,13 +25,19 @@ class LastHolders:
     """For each device, the last pod that had it when that pod vanished from a List."""
 
     _pods: Mapping[_Device, PodKey] = field(default_factory=dict)
+    _restarted_at_seconds: float = -inf
+
+    def kubelet_restarted(self, *, now_seconds: float) -> LastHolders:
+        return LastHolders(self._pods, now_seconds)
 
     def after_list(self, before: ListChange, change: ListChange) -> LastHolders:
         vanished = dict(_holdings(before, change.pods.gone))
-        return LastHolders({**self._pods, **vanished}) if vanished else self
+        return LastHolders({**self._pods, **vanished}, self._restarted_at_seconds) if vanished else self
 
     def returned(self, change: ListChange, resource: ResourceName) -> set[DeviceId]:
-        """Return the devices of this resource that the List's new or changed pods have held before."""
+        """Return the devices of this resource that the List shows with their last holder, after a restart."""
+        if change.taken_at_seconds - self._restarted_at_seconds > READMISSION_SECONDS:
+            return set()
         return {
             device[1]
             for device, pod in _holdings(change, change.pods.changed)

@@ -228,7 +228,10 @@ class NodeState:
     def kubelet_restarted(self, *, now_seconds: float) -> NodeState:
         lost = self.kubelet_lost(now_seconds=now_seconds)
         return replace(
-            lost, listed=replace(self.listed, is_before_restart=True), logs=lost.logs.after_kubelet_restart()
+            lost,
+            listed=replace(self.listed, is_before_restart=True),
+            logs=lost.logs.after_kubelet_restart(),
+            last_holders=self.last_holders.kubelet_restarted(now_seconds=now_seconds),
         )
 
     def _changed(self, **changes: Any) -> NodeState:
