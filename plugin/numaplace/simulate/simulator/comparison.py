@@ -211,9 +211,10 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     gains_goal = scenario.placement.strategy is Strategy.NONE and setting.strategy is not Strategy.NONE
     if gains_goal and not scenario.states_closest:
         placement = replace(placement, prefer_closest=True)
-    if setting.enforcement in (Enforcement.PREFERRED, Enforcement.GATE):
+    is_other_goal = setting.enforcement is Enforcement.GATE and setting.strategy is not _wanted(scenario)
+    if setting.enforcement is Enforcement.PREFERRED or is_other_goal:
         # These settings are shown to compare strategies. So each applies its strategy to all resources, and
-        # the strategies for single resources are dropped.
+        # the strategies for single resources are dropped. The file's own goal with the gate keeps them.
         placement = replace(placement, strategies={})
     if setting.always:
         placement = replace(placement, always=True)
