@@ -10,3 +10,9 @@ A restarted kubelet admits its running pods again. Under the new scope, it rejec
 on different NUMA nodes. With that scope, ``single-numa-node`` never admits a pod that is larger than a NUMA
 node.
 """
+
+NRI_POD_SCOPE_ADVICE = (
+    "check that each pod fits one NUMA node, drain the node, and then set placement.scope: pod "
+    "(docs/steering.md)"
+)
+"""The same advice for a node on which numaplace assigns the CPUs itself, through NRI."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.core.model.names import Strategy
-from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
+from numaplace.core.model.scope_advice import NRI_POD_SCOPE_ADVICE, POD_SCOPE_ADVICE
 from numaplace.core.model.text import counted, listed
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.facts import Facts
@@ -23,7 +23,6 @@ def separated_pods(facts: Facts) -> Iterator[Finding]:
         "pods-separated",
         f"the scope container has put the containers of {pods} on different NUMA nodes",
         listed(steering.separated_pods, most=5),
-        "if they share memory or hugepages, "
-        + (POD_SCOPE_ADVICE if by_kubelet else "set placement.scope: pod, and recreate the pods"),
+        "if they share memory or hugepages, " + (POD_SCOPE_ADVICE if by_kubelet else NRI_POD_SCOPE_ADVICE),
         sets_kubelet=by_kubelet,
     )

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import Strategy
-from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
+from numaplace.core.model.scope_advice import NRI_POD_SCOPE_ADVICE, POD_SCOPE_ADVICE
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.records import Enforcement, Scenario
 from numaplace.simulate.simulator.comparison import Compared, Setting, compare, settings_for, with_setting
@@ -64,7 +64,7 @@ def _remedy(scenario: Scenario) -> str:
     large for one NUMA node.
     """
     if scenario.enforcement is Enforcement.NRI:
-        return "" if scenario.placement.scope is Scope.POD else "set placement.scope: pod"
+        return "" if scenario.placement.scope is Scope.POD else NRI_POD_SCOPE_ADVICE
     if scenario.kubelet.policy is PolicyName.NONE:
         return f"{POD_SCOPE_ADVICE}, with an aligning topologyManagerPolicy"
     return "" if scenario.kubelet.scope is Scope.POD else POD_SCOPE_ADVICE
