@@ -226,8 +226,9 @@ def _contradictions(facts: Facts, settings: KubeletSettings) -> Iterator[Finding
             yield Finding.warning(
                 "running-policy-differs",
                 f"the kubelet does not run with this {key}: {value}",
-                f"PodResources shows {'some' if shown else 'none'} of it, as under "
-                f"{'a static' if shown else 'no static'} policy",
+                "PodResources reports allocatable resources of this manager, so its policy is static"
+                if shown
+                else "PodResources reports no resources of this manager, so its policy is not static",
                 "restart the kubelet if its configuration was changed; otherwise name the file that it "
                 "runs with (--kubelet-config)",
             )
