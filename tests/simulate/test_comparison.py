@@ -191,3 +191,22 @@ def test_the_document_keeps_its_released_settings_in_their_order(tmp_path):
         ("nri", "least"),
         ("gate", "most"),
     ]
+
+
+def test_the_files_own_goal_keeps_its_strategies_for_single_resources(tmp_path):
+    gpu = "nvidia.com/gpu"
+    document = {
+        "node": {
+            "numaNodes": [{"id": numa, "cpus": f"{8 * numa}-{8 * numa + 7}"} for numa in (0, 1)],
+            "devices": [{"resource": gpu, "numa": numa, "count": 4} for numa in (0, 1)],
+        },
+        "kubelet": {"topologyManagerPolicy": "single-numa-node"},
+        "placement": {
+            "enforcement": "gate",
+            "strategy": "most-allocated",
+            "resources": [{"name": gpu, "strategy": "least-allocated"}],
+        },
+        "steps": [{"create": {"name": name, "containers": [{"name": "main", gpu: 1}]}} for name in "ab"],
+    }
+    (tmp_path / "own.yaml").write_text(json.dumps(document))
+    assert compared(tmp_path / "own.yaml", "--runs", "1")["gate most-allocated"]["b"] == {(1,): 1}
