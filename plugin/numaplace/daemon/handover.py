@@ -1,11 +1,12 @@
 """Passes the node from one daemon to the next, so that the kubelet always has an endpoint to call.
 
-Each resource has three lock files, and so has each of these parts: the relay, NRI, the fit labels and
-NodeResourceTopology. Two daemons that have no resource or part in common run side by side. A daemon that only
-observes the node takes none of these locks.
+Each resource has three lock files, and so has each of these parts: the relay to vendors' device plugins
+(``features.relay``), NRI, the Node's fit labels (``features.fit_labels``) and NodeResourceTopology. Two
+daemons that have no resource or part in common run side by side. A daemon that only observes the node takes
+none of these locks.
 
-- ``serve`` allows a daemon to register with the kubelet, steer, connect to NRI, and write Events and
-  NodeResourceTopology.
+- ``serve`` allows a daemon to register with the kubelet, steer (``core.steering``), connect to NRI, and write
+  Events and NodeResourceTopology.
 - ``own`` allows it to connect to vendors' plugins and write ``relay.json``. In a handover, the old daemon
   releases this lock last.
 - ``next`` is a shared lock. Each daemon that waits to take over holds it until it has registered.

@@ -2,8 +2,9 @@
 
 A kubelet creates its device plugin socket first. It then registers, and writes its status even if nothing has
 changed (``Kubelet.Run``, ``tryUpdateNodeStatus``). In between, the Node has the previous kubelet's version.
-The version decides how numaplace attaches to a vendor plugin (``core.attaching``). If the daemon mistook a
-kubelet 1.34 for 1.37, the node would lose all of the plugin's devices when the daemon next exits.
+The version decides how numaplace *attaches* to another device plugin, that is, registers as a newer endpoint
+of its resource (``core.attaching``). If the daemon mistook a kubelet 1.34 for 1.37, the node would lose all
+of the plugin's devices when the daemon next exits.
 
 Each status has a *heartbeat*: the ``lastHeartbeatTime`` of the condition ``Ready``, in whole seconds. It
 comes from the node's own clock, as the socket's time does. For a socket that was created at 10.7 s:

@@ -108,7 +108,7 @@ class PodSpecs:
     async def arrived(
         self, keys: Collection[PodKey], *, timeout_seconds: float, server_timeout_seconds: float
     ) -> None:
-        """Wait a moment for the specs of these pods, which a List has shown, if any is missing."""
+        """Wait a moment for the specs of these pods, which PodResources has listed, if any is missing."""
         if self._reader is not None:
             await self._reader.read(keys, timeout_seconds=timeout_seconds)
         known = self.specs.pods

@@ -156,8 +156,9 @@ class Gate:
             return self._problems.get(Problem.CERTIFICATE, "no valid certificate yet")
         if not self._daemons.listed:
             return self._problems.get(Problem.DAEMONS, "daemons not listed yet")
-        # Without the namespaces' labels, a new replica would release pods that wait for alignment. But if it
-        # cannot list namespaces at all, it becomes ready and does its other work.
+        # Without the namespaces' labels, a new replica would allow the bindings of pods that wait for
+        # alignment (``gate.waiting``). But if the replica cannot list namespaces at all, it becomes ready and
+        # does its other work.
         has_tried = self._namespaces.listed or Problem.NAMESPACES in self._problems
         return "" if has_tried else "namespaces not listed yet"
 

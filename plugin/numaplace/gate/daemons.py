@@ -1,7 +1,8 @@
 """Finds each node's daemon by watching the daemons' pods, and sends requests to its ``/turn`` endpoint.
 
 A request for a *turn* announces a pod, so that the daemon can prepare the node for its admission. A *check*
-only returns the verdict, and reserves nothing. A *probe* is a periodic check with an empty pod.
+only returns the *verdict*, the daemon's prediction whether the node admits the pod, and reserves nothing. A
+*probe* is a periodic check with an empty pod.
 """
 
 from __future__ import annotations
@@ -244,8 +245,8 @@ class Daemons:
         The probes learn each daemon's resources, which the gate must already know when that daemon restarts.
         They also notice when a failing daemon works again.
 
-        Each probe also tells the daemon whether pods in the cluster wait for alignment (``pods_wait``), so
-        that ``numaplace assess`` can learn that from any node.
+        Each probe also tells the daemon whether pods in the cluster wait for alignment (``pods_wait``, see
+        ``gate.waiting``). ``numaplace assess`` can then learn this from any node.
         """
 
         async def work(due: Iterable[Daemon]) -> None:

@@ -2,7 +2,8 @@
 
 The gate asks the node's daemon for a *turn*: the daemon predicts the pod's admission, and publishes the
 device topology that suits it. A binding is denied in only three cases: the kubelet would certainly reject the
-pod, the daemon is down, or the pod waits for alignment.
+pod, the daemon is down, or the pod has opted to wait for alignment (``gate.waiting``). The daemon's *verdict*
+says whether the node would admit and align the pod.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
 NUMA nodes.
@@ -153,8 +154,8 @@ class Decider:
             # alignment, so it needs a turn after all.
             return await self._decide_pod(binding, daemon, deadline)
         if not is_current and response.verdict == Verdict.REJECT:
-            # The watch's copy may lack a preemption, or another change of the pod that would alter the
-            # verdict.
+            # The watch's copy of the pod (``gate.unbound``) may lack a preemption, or another change of the
+            # pod that would alter the verdict.
             judged, pod = pod, await self._read(binding)
             if pod is None:
                 return Decision(BindingResult.IGNORED)
@@ -200,7 +201,8 @@ class Decider:
         self, daemon: Daemon, pod: PendingPod, *, deadline: float, may_wait: bool, wait: Wait
     ) -> TurnResponse:
         if daemon.frozen:
-            # Fail at once until a probe succeeds. Otherwise each binding would wait for the frozen daemon.
+            # A check of this daemon has timed out. Fail at once until a periodic probe succeeds. Otherwise
+            # each binding would wait for the daemon.
             raise PeerError(f"the daemon does not respond: {daemon.failure}")
         # If too many bindings wait for a turn already, this one must not wait. Its pod is still announced, so
         # that the daemon withholds no topology from it.

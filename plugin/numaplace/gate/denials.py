@@ -1,4 +1,8 @@
-"""Decides which pods' bindings the gate may deny, and for how long."""
+"""Decides which pods' bindings the gate may deny, and for how long.
+
+The *gate* is the admission webhook for pods' bindings. After a denial, the pod stays pending and the
+scheduler tries again.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +75,7 @@ class Denials:
     def forget(self, pod: PendingPod) -> None:
         """Restart the pod's ``LIMIT_SECONDS``.
 
-        Call this when a node would admit the pod, and the pod only waits for alignment.
+        Call this when a node would admit the pod, and the pod only waits for alignment (``gate.waiting``).
         """
         self._pods.pop(pod.uid, None)
 

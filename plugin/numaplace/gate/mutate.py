@@ -8,7 +8,8 @@ for the chart's goal ``pack``, in a namespace with the ``Choice`` ``avoid``.
 If the API server cannot apply a patch, the pod's creation fails, even with ``failurePolicy: Ignore``. So a
 patch creates each missing parent object, and removes only entries that the review shows.
 
-The *marker* is the resource ``numaplace.io/numa``, by which numaplace steers a container.
+The *marker* is the resource ``numaplace.io/numa``, by which numaplace influences a container's NUMA node
+(``core.steering``). The *gate* is the server of these webhooks.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""A watch of the namespaces that have the label ``WAIT_LABEL``."""
+"""A watch of the namespaces that have the label ``WAIT_LABEL``.
+
+That label lets a namespace's pods stay pending until a node can align them (``gate.waiting``).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Sets a denied pod's ``status.nominatedNodeName`` to a node where it fits."""
+"""Sets a denied pod's ``status.nominatedNodeName`` to a node where it fits.
+
+A pod is *denied* if the gate, the admission webhook for pods' bindings, has not allowed its binding.
+"""
 
 from __future__ import annotations
 
@@ -57,8 +60,8 @@ class Nominator:
         so no node is nominated for it.
         """
         history.nominated.pop(binding.node, None)
-        # A pod that cannot preempt gets no nomination. The scheduler would never clear it, and autoscalers
-        # would trust it.
+        # A pod that cannot preempt gets no nomination. The scheduler would never clear the nomination, and
+        # autoscalers would trust it.
         if pod.never_preempts or len(self._tasks) >= MAX_AT_ONCE:
             self._metrics.nominations.at(NominationResult.SKIPPED).inc()
             return

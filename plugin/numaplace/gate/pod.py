@@ -1,7 +1,7 @@
 """The fields of a pod that the gate decides on, and those that it sends to a daemon.
 
-Tenants can make their pods very large. So only the keys in use are decoded, and the rest of the JSON is not
-kept.
+The *gate* is the admission webhook for pods' bindings. Tenants can make their pods very large. So only the
+keys in use are decoded, and the rest of the JSON is not kept.
 """
 
 from __future__ import annotations

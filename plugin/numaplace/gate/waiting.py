@@ -4,8 +4,8 @@ A pod with ``WAIT_LABEL``, or in a namespace with that label, is not bound to a 
 *split*: placed on more NUMA nodes than it needs. The node's daemon says whether that would happen.
 
 A pod waits because its bindings are denied, and the scheduler tries again within ten seconds. The deadline
-follows from the pod's creation and its label alone, so all replicas of the gate agree on it, also after a
-restart.
+follows from the pod's creation and its label alone, so all replicas of the *gate*, the webhook that denies
+the bindings, agree on it, also after a restart.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ The scheduler sends at most 50 requests a second, and each waiting pod can cause
 for the following reason.
 
 While one pod's binding is reviewed, its resources count as taken, so the scheduler marks competing pods as
-unschedulable. Their denials have built up a backoff, but being unschedulable resets it to one second
-(``getBackoffTime``). Each retry of a competing pod then costs three requests: the status update that marks it
-as unschedulable, a binding, and the status update for its denial.
+unschedulable. The denials of those pods have built up a backoff, but being unschedulable resets the backoff
+to one second (``getBackoffTime``). Each retry of a competing pod then costs three requests: the status update
+that marks it as unschedulable, a binding, and the status update for its denial.
 """
 
 IDLE_SECONDS = 30.0

@@ -21,7 +21,8 @@ REGISTRY_DIRECTORY = "plugins_registry"
 ATTACH_FROM_MINOR = 31
 """The oldest minor version of the kubelet on which numaplace attaches to a plugin (``core.attaching``).
 
-Returning a resource to its plugin is not tested with older versions.
+To *attach* is to register as a newer endpoint of the plugin's resource. Returning a resource to its plugin is
+not tested with older versions.
 """
 FALLS_BACK_FROM_MINOR = 37
 """From this version on, the kubelet returns to a resource's older endpoint when a newer one disconnects."""

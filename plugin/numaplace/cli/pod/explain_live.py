@@ -1,6 +1,9 @@
 """``numaplace explain -f``: explains the pods of a manifest against the state of live nodes.
 
 A pod may have been rejected, may be running, or may not have a node yet.
+
+A *verdict* is the prediction whether one node admits a pod. It comes from numaplace's *model* of that node's
+kubelet (``core.prediction``).
 """
 
 from __future__ import annotations

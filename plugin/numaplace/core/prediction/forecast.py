@@ -1,8 +1,9 @@
 """Quickly predicts the kubelet's result for many requests and withheld sets, in one state of the node.
 
 A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
-Steering tries many such sets. The results equal those of the *plain prediction*, ``predict``, which runs the
-ported managers and is much slower.
+*Steering* (``core.steering``) tries many such sets, to find one under which the kubelet picks the NUMA nodes
+that the strategy prefers. This module's results equal those of the *plain prediction*, ``predict``, which
+runs the ported managers and is much slower.
 
 Two shortcuts give the speed. The hints for CPUs and memory do not depend on the withheld set, so they are
 computed once per request. And if some mask is preferred by all resources, the best hint follows from the
@@ -64,7 +65,7 @@ class Budget:
         self.spent += cost
 
     def demand(self, cost: int) -> None:
-        """Raise ``OutOfBudgetError`` if ``cost`` more would be beyond the limit."""
+        """Raise ``OutOfBudgetError`` if spending ``cost`` would exceed the limit. Spend nothing."""
         if self.spent + cost > self.limit:
             raise OutOfBudgetError
 

@@ -43,9 +43,9 @@ class Harm(StrEnum):
 def harm(outcome: Prediction, *, instead_of: Prediction) -> Harm | None:
     """Return how ``outcome`` is worse than ``instead_of``, or ``None`` if it is not worse.
 
-    To be no worse, ``outcome`` must have the same verdict. If the request is admitted, the mask of
-    ``outcome`` must also be no wider, must be preferred if the mask of ``instead_of`` is, and must supply at
-    least as much of each resource.
+    To be no worse, ``outcome`` must agree with ``instead_of`` on whether the request is admitted. If the
+    request is admitted, the mask of ``outcome`` must also be no wider, must be preferred if the mask of
+    ``instead_of`` is, and must supply at least as much of each resource.
     """
     before = instead_of
     if outcome.admitted != before.admitted:

@@ -27,12 +27,14 @@ class KubeletModel:
 
     - ``problem`` is a clause that says why one of those is unknown.
     - ``options`` are the Topology Manager's policy options.
-    - ``steerable`` are the resources whose published topology steering may change. The hints of the other
-      resources count in predictions too.
+    - ``steerable`` are the resources whose published topology numaplace may change, to influence the
+      kubelet's choice of NUMA nodes (``core.steering``). The hints of the other resources count in
+      predictions too.
     - ``hints_over_all_nodes`` makes device hints include NUMA nodes without devices, as before 1.36. That
       matters only under ``best-effort``, where ``Forecast.worse`` checks both behaviors.
     - ``minor`` is the kubelet's minor version, or 0 if it is not known.
-    - ``shared`` are the resources whose devices are shares of cards.
+    - ``shared`` are the resources in which several devices stand for one card, such as the time slices of a
+      GPU.
     """
 
     topology: NumaTopology

@@ -29,7 +29,8 @@ from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 Withheld = Mapping[ResourceName, int]
 """A *withheld set*: for each resource, the mask of the NUMA nodes whose free devices show no topology.
 
-Steering publishes those devices without topology, so that the kubelet prefers the other NUMA nodes.
+Steering (``core.steering``) publishes those devices without topology, so that the kubelet prefers the other
+NUMA nodes.
 """
 
 NOTHING_WITHHELD: Withheld = {}

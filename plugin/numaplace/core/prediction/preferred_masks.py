@@ -5,9 +5,9 @@ A merged hint is preferred only if all its hints are preferred and name the same
 mask in common, their other hints can be ignored. For a request that fits one NUMA node, that leaves at most
 one mask per node.
 
-A resource's preferred masks for a request are called its *offer*. They are those that ``device_hints``,
-``cpu_hints`` and ``calculate_hints`` give for a pod that holds nothing yet. The tests compare them with those
-managers.
+A resource's preferred masks for a request are called its *offer*. These are the preferred masks that
+``device_hints``, ``cpu_hints`` and ``calculate_hints`` give for a pod that holds nothing yet. The tests
+compare them with those managers.
 """
 
 from __future__ import annotations

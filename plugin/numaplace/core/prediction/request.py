@@ -63,7 +63,8 @@ class Request:
         """Split the request into *units*, each of which gets one decision of the Topology Manager.
 
         A unit is the whole pod under the scope ``pod``, and one container under the scope ``container``. In
-        the second case, steering updates the published topology before the next container is admitted.
+        the second case, numaplace can update the devices' published topology (``core.steering``) before the
+        next container is admitted.
         """
         if scope is Scope.POD or len(self.containers) == 1:
             return (self,) if self.containers else ()

@@ -2,7 +2,8 @@
 
 PodResources omits init containers, the shared pool and UIDs. So the states of the CPU and memory managers are
 derived from the containers' exclusive CPUs and memory blocks. If those contradict the kubelet's
-configuration, the result is a ``StateUnknown`` with the reason, and steering must not withhold any topology.
+configuration, the result is a ``StateUnknown`` with the reason, and steering (``core.steering``) must not
+withhold any device's topology from the kubelet.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Tracks the devices that are published without topology ("hidden"), for GetPreferredAllocation.
 
-The kubelet computes a container's hints, selects the available devices, and then calls the plugin. A new
-device list may arrive between these steps. The container's NUMA nodes may then have been chosen under an
-earlier list than the one that the available devices come from.
+To *withhold* a NUMA node is to hide its free devices in this way (``core.steering``). The kubelet computes a
+container's hints, selects the available devices, and then calls the plugin. A new device list may arrive
+between these steps. The container's NUMA nodes may then have been chosen under an earlier list than the one
+that the available devices come from.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
 """Finds an init container that decides the NUMA node of its pod, and that steering cannot reach.
 
-Under the scope ``container``, the Topology Manager places each init container separately. A later container
-must then be where it can reuse the init container's exclusive CPUs and devices (``generateCPUTopologyHints``,
-``generateDeviceTopologyHints``). Ordinary init containers are not given the marker, the placeholder device
-that makes a container steerable. So the kubelet puts an init container on the lowest NUMA node with room, and
-the later container follows.
+*Steering* influences the kubelet's choice of NUMA nodes through the topology of numaplace's devices
+(``core.steering``). Under the scope ``container``, the Topology Manager places each init container
+separately. A later container must then be where it can reuse the init container's exclusive CPUs and devices
+(``generateCPUTopologyHints``, ``generateDeviceTopologyHints``). Ordinary init containers are not given the
+marker, the placeholder device that makes a container steerable. So the kubelet puts an init container on the
+lowest NUMA node with room, and the later container follows.
 """
 
 from __future__ import annotations

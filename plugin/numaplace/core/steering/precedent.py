@@ -1,7 +1,8 @@
-"""Denies a pod whose admission the model cannot predict, if the kubelet has just rejected an equal pod.
+"""Denies a pod whose admission numaplace cannot predict, if the kubelet has just rejected an equal pod.
 
 PodResources never shows whether an init container has kept a CPU (``core.prediction.unseen``), and that
-doubt lasts as long as its pod runs. Under the scope ``container``, it can decide the next pod's admission.
+doubt lasts as long as the init container's pod runs. Under the scope ``container``, such a CPU can decide the
+next pod's admission.
 
 For example, seven pods run on a NUMA node with 31 CPUs. Each has an app container with four CPUs, and an init
 container with one CPU. So between zero and three CPUs are free there. If a CPU is free, the eighth pod's init
@@ -48,11 +49,11 @@ class Precedent:
     def cause_for(self, pod: Pod, turn: Turn, state: ManagersState, *, now_seconds: float) -> str:
         """Return why the kubelet would reject this pod too, or an empty string if the pod may fit.
 
-        ``turn`` is the pod's plan for ``state``. The model may predict a rejection even on the assumption
-        that init containers hold as little as possible. The precedent has confirmed that prediction, so the
-        pod is denied even if other pods have come or gone since. In all other cases, the precedent applies
-        only while the state is unchanged. After a change, one further pod is allowed, to find out whether it
-        fits.
+        ``turn`` is the pod's plan for ``state`` (``core.steering.turn``). The model of the kubelet may
+        predict a rejection even on the assumption that init containers hold as little as possible. The
+        precedent has confirmed that prediction, so the pod is denied even if other pods have come or gone
+        since. In all other cases, the precedent applies only while the state is unchanged. After a change,
+        one further pod is allowed, to find out whether it fits.
         """
         if turn.is_certain or now_seconds >= self.until_seconds or not same_shape(pod, self.pod):
             return ""

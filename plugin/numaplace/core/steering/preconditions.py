@@ -1,4 +1,9 @@
-"""Conditions that rule out steering before any search, with or without the binding gate."""
+"""Conditions that rule out steering before any search, with or without the binding gate.
+
+*Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
+strategy prefers (``core.steering``). The *binding gate* is the webhook that announces each pod before it is
+bound.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """The device topology that ListAndWatch publishes for a withheld set, and safe transitions between sets.
 
 A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+The *marker* is the placeholder device that makes a pod without real devices steerable. ``core.steering``
+explains steering and the *binding gate*.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Predicts a pod's admission with steering, on any state of the node, without publishing anything."""
+"""Predicts a pod's admission with steering, on any state of the node, without publishing anything.
+
+*Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
+strategy prefers (``core.steering``).
+"""
 
 from __future__ import annotations
 

@@ -4,7 +4,9 @@
 report the same reasons. A reason can hold for the whole node, or for a single pod that the binding gate has
 announced. Some reasons have a remedy for each case.
 
-A pod's *turn* lasts from the daemon's response to the binding gate until the pod's admission.
+*Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
+strategy prefers (``core.steering``). The *binding gate* is the webhook for pods' bindings. A pod's *turn*
+lasts from the daemon's response to that webhook until the pod's admission.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Renders steering decisions for ``explain``, ``inspect`` and the log."""
+"""Renders steering decisions for ``explain``, ``inspect`` and the log.
+
+``core.steering`` defines *steering*, *withheld set*, *binding gate* and *turn*.
+"""
 
 from __future__ import annotations
 
@@ -150,7 +153,9 @@ _IN_A_TURN: Mapping[Reason, str] = {
     Reason.STATE_UNKNOWN: "the node's state is not known",
     Reason.HELD_OFF: "a pod was rejected while topology was withheld",
 }
-"""The clauses for a pod that the binding gate has announced. Its owner reads them, so they name no other pod.
+"""The clauses for a pod that the binding gate has announced.
+
+The pod's owner reads them, so they name no other pod.
 """
 
 

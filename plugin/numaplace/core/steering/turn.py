@@ -1,7 +1,8 @@
 """Plans a turn: predicts whether the kubelet admits a known pod, and chooses the topology to withhold for it.
 
-A *turn* is the admission of one pod that the binding gate has announced. To *withhold* a NUMA node is to
-publish its free devices without topology, so that the kubelet picks another NUMA node.
+A *turn* is the admission of one pod that the binding gate, a webhook for pods' bindings, has announced. To
+*withhold* a NUMA node is to publish its free devices without topology, so that the kubelet picks another NUMA
+node.
 
 Planning admits the pod in a model of the kubelet. At each decision of the Topology Manager, ``Search`` finds
 the NUMA nodes to withhold for that request. The plan is used only under two conditions. The whole pod must be

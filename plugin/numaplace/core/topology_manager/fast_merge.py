@@ -127,7 +127,7 @@ class _Merging:
         return by_mask
 
     def chosen(self, by_mask: dict[int, Hint], structural: Hint, criteria: Criteria) -> Hint:
-        """Return the scored pick, one of the hints structurally equal to ``structural``."""
+        """Return the scored pick, one of the hints that tie with ``structural`` before scores count."""
         if criteria.strategy is Strategy.NONE:
             return structural
         without_scores = criteria.structural()

@@ -27,8 +27,8 @@ MAX_NODES = 20
 def first_by_superset(levels: Sequence[Sequence[Term]], *, nodes: Sequence[int]) -> Table:
     """Return the masks that some combination merges to, in ascending order, each with its score sums.
 
-    ``levels`` has each resource's terms for ``Intersection``. ``nodes`` are the machine's NUMA node ids in
-    ascending order, at most ``MAX_NODES``.
+    ``levels`` has each resource's hints, as terms of ``terms.Intersection``. ``nodes`` are the machine's NUMA
+    node ids in ascending order, at most ``MAX_NODES``.
     """
     masks = _all_masks(nodes)
     index_of = {mask: index for index, mask in enumerate(masks)}

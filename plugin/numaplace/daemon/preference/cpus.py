@@ -1,6 +1,7 @@
 """Predicts from which NUMA nodes the kubelet's static CPU manager will take a container's exclusive CPUs.
 
-The kubelet takes them after the devices, so the devices can only be near them if they are predicted.
+The kubelet allocates the CPUs after the devices. So numaplace must predict the CPUs to choose devices near
+them.
 """
 
 from __future__ import annotations

@@ -67,7 +67,7 @@ STARVED_SECONDS = 0.2
 For comparison, a decision needs about 5 ms of CPU time.
 """
 VENDORS_SECONDS = 45.0
-"""The limit for all calls to vendor plugins in one decision. Each call also has the relay's own limit."""
+"""The limit for all calls to vendor plugins in one decision. Each call also has a limit of its own."""
 
 
 class Pods(Protocol):

@@ -1,4 +1,7 @@
-"""A GetPreferredAllocation call that the daemon is handling, and the resource that it is for."""
+"""A GetPreferredAllocation call that the daemon is handling, and the resource that it is for.
+
+A *vendor plugin* is another device plugin, to which numaplace forwards the kubelet's calls.
+"""
 
 from __future__ import annotations
 

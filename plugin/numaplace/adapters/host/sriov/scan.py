@@ -1,4 +1,4 @@
-"""The device source ``sriov``, which scans the PCI bus for network functions."""
+"""The device source ``sriov``, which scans the PCI bus for VFs and whole network cards."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Caches the specs of the pods that PodResources lists, with as few calls of the Pods API as possible.
 
 Each response contains all pods of the node, and the kubelet logs each call. So the API is called only when a
-spec is missing. If a placement decision needs the spec, it waits for the call within its deadline. Otherwise
-a background task makes the call.
+spec is missing. A *decision* is the choice of a container's devices. A decision that needs the spec waits for
+the call within its deadline. Otherwise a background task makes the call.
 
 If the last call failed or was too slow, decisions stop waiting. They wait again once a background call has
 succeeded in time.

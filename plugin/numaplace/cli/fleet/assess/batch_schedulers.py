@@ -1,4 +1,7 @@
-"""The advice of ``assess`` for batch schedulers, which need extra settings to avoid nodes that split pods."""
+"""The advice of ``assess`` for batch schedulers, which need extra settings to avoid nodes that split pods.
+
+A pod is *split* if it spans more NUMA nodes than it needs.
+"""
 
 from __future__ import annotations
 

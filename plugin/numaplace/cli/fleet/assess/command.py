@@ -1,7 +1,8 @@
 """``numaplace assess``: estimates what numaplace would gain on a cluster, and prints the chart values.
 
 The command reads each daemon's state, and groups similar nodes. For a sample of each group, it *replays* the
-running pods: it creates them again on an empty simulated node, once for each possible setting.
+running pods: it creates them again on an empty simulated node, once for each possible *setting*: a strategy
+and a way to enforce it.
 """
 
 from __future__ import annotations
@@ -136,8 +137,9 @@ def main(argv: Sequence[str], console: Console) -> int:
     for kind in sorted(groups):
         pace.allow(arguments.timeout / max(1, sum(bool(group.sample) for group in groups.values())))
         assessed.append(assess_group(groups[kind], strategies, skipped, pace=pace, redirection=redirection))
-    # The binding gate is not optional if a vendor's plugin is redirected to register with numaplace. The gate
-    # then keeps the pods that need this plugin Pending while their daemon restarts.
+    # The gate, numaplace's webhook for pods' bindings, is not optional if a vendor's plugin registers with
+    # numaplace instead of the kubelet. The gate then keeps the pods that need this plugin Pending while their
+    # daemon restarts.
     gets_gate = gated or any(one.advice and not one.group.active for one in assessed)
     optional = WITHOUT_GATE if gets_gate and has_policies and not needs_gate and not vendors else {}
     if arguments.output != "table":

@@ -1,6 +1,7 @@
 """The sentences that compare the replay of a setting with the replay without numaplace.
 
-A *replay* creates a node's running pods again on an empty simulated node (``simulate.assessment``).
+A *setting* is a strategy and a way to enforce it. A *replay* creates a node's running pods again on an empty
+simulated node (``simulate.assessment``).
 """
 
 from __future__ import annotations

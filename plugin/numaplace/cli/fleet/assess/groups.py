@@ -1,4 +1,8 @@
-"""Groups the nodes for ``assess`` by ``NodeKind``, with their pods, plugins and active settings."""
+"""Groups the nodes for ``assess`` by ``NodeKind``, with their pods, plugins and active settings.
+
+A *setting* is a strategy and a way to enforce it. A *replay* simulates a node's running pods from an empty
+node (``simulate.assessment``). ``daemon.features.relay`` defines *redirected*.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Replays the sampled nodes of a group within the time limit, and chooses the setting to advise.
 
 To *replay* a node is to create its running pods again on an empty simulated node, once for each possible
-setting (``simulate.assessment``).
+*setting*: a strategy and a way to enforce it (``simulate.assessment``).
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ class Redirection:
     """The chart's ``relay`` values. They apply to the whole cluster, so all groups print the same.
 
     A *redirected* plugin registers with numaplace instead of the kubelet. That is needed where the kubelet is
-    too old for numaplace to attach to the plugin. The chart redirects plugins on every node with a daemon. So
-    in a ``mixed`` cluster, where some kubelets allow attaching, the chart's redirection is turned off, and
-    the user labels the old nodes instead.
+    too old for numaplace to *attach*, that is, to register as a newer endpoint of the plugin's resource. The
+    chart redirects plugins on every node with a daemon. So in a ``mixed`` cluster, where some kubelets allow
+    attaching, the chart's redirection is turned off, and the user labels the old nodes instead.
     """
 
     vendors: tuple[str, ...]

@@ -36,10 +36,10 @@ class _Node:
 class ReplicaNodes:
     """The nodes that have free GPUs, and whose used GPUs all belong to replicas.
 
-    A replica that already has the node affinity ``pack`` is not moved by it while it runs. So a node with
-    only such replicas counts too, provided that moving replicas could free some node. Shares of cards are
-    ignored, because they are not packed. GPUs from DRA claims are ignored too, because ``numaplace fit``
-    makes no plans for claims.
+    The node affinity ``pack`` prefers nodes that are already in use, but does not move a running pod. So a
+    node counts even if all its replicas have that affinity, provided that moving replicas could free some
+    node. Shared GPUs, such as time slices, are ignored, because they are not packed. GPUs from DRA claims are
+    ignored too, because ``numaplace fit`` makes no plans for claims.
 
     ``text`` only reports these nodes, and refers the user to ``fit``. A daemon does not know the selectors,
     taints, cordons and spread constraints that decide where a replica would go, while ``fit`` reads them.

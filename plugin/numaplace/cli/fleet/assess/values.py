@@ -1,4 +1,9 @@
-"""The chart values that ``assess`` advises for one group of similar nodes, and for the whole Helm release."""
+"""The chart values that ``assess`` advises for one group of similar nodes, and for the whole Helm release.
+
+An *advice* is the strategy that is recommended for a group, and the way to enforce it. The *gate* is the
+admission webhook for pods' bindings (``numaplace.gate``). ``core.steering`` defines *steer*, and
+``replay.Redirection`` explains *redirection* and *mixed* clusters.
+"""
 
 from __future__ import annotations
 

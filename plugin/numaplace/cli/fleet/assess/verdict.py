@@ -1,4 +1,8 @@
-"""The paragraph of ``assess`` for a group of similar nodes: advice, chart values, next steps and limits."""
+"""The paragraph of ``assess`` for a group of similar nodes: advice, chart values, next steps and limits.
+
+The *verdict* is the paragraph's first line, such as "change nothing". To *attach* is to register as a newer
+endpoint of a resource that another device plugin already serves (``core.attaching``).
+"""
 
 from __future__ import annotations
 

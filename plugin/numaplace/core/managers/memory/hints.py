@@ -1,7 +1,8 @@
 """Topology hints of the memory manager.
 
-All memory types that a container requests get hints for the same masks: those whose nodes together have
-enough of each type. A hint is preferred if no narrower mask could hold the request on the unused machine.
+All memory types that a container requests get hints for the same *masks* (sets of NUMA nodes): those whose
+nodes together have enough of each type. A hint is preferred if no narrower mask could hold the request on the
+unused machine.
 
 Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``calculateHints``, ``isHintPreferred``,
 ``regenerateHints``, ``findBestHint``. Scores follow KEP-6007: for each type, the share of the allocatable

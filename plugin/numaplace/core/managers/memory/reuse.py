@@ -40,7 +40,8 @@ class Reusable:
     def after(self, pod: Pod, container: Container, blocks: Sequence[MemoryBlock]) -> Reusable:
         """Return the reusable memory after ``container`` has got ``blocks``. Other pods' memory is forgotten.
 
-        An init container raises the reusable amount to its own size. A sidecar or app container uses it up.
+        An init container raises the reusable amount to its own size. A sidecar or app container lowers that
+        amount by its size.
         """
         sizes = dict(self.sizes_of(pod.uid))
         is_init = is_regular_init(pod, container)

@@ -1,11 +1,11 @@
 """The queue of turns: the pods on their way from the binding gate to the kubelet, as a state machine.
 
-Steering publishes the device topology that suits one pod, so it must know which pod the kubelet admits next.
-The kubelet does not say: its calls to a device plugin name no pod. But it admits pods in the order in which
-their bindings were stored, and the gate, an admission webhook, can delay a binding. The queue uses this delay
-to determine the order. Waiting for each admission would be too slow for a burst. So the queue plans each pod
-on the state that it predicts after the previous pod, and checks the predictions against the kubelet's calls
-and PodResources Lists.
+*Steering* (``core.steering``) publishes the device topology that suits one pod, so it must know which pod the
+kubelet admits next. The kubelet does not say: its calls to a device plugin name no pod. But it admits pods in
+the order in which their bindings were stored, and the gate, an admission webhook, can delay a binding. The
+queue uses this delay to determine the order. Waiting for each admission would be too slow for a burst. So the
+queue plans each pod on the state that it predicts after the previous pod, and checks the predictions against
+the kubelet's calls and PodResources Lists.
 
 Terms:
 

@@ -1,6 +1,8 @@
 """Records of the pods that have left the queue, because the kubelet can still admit or reject them.
 
-A pod's *turn* is its time in the queue, from the response to the gate until its admission.
+The package's docstring explains the queue, steering and plans. A pod's *turn* lasts from the response to the
+gate (the webhook for pods' bindings) until its admission. A pod is *overdue* if it was not bound or admitted
+in time.
 
 A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """

@@ -1,4 +1,9 @@
-"""Sends the placement Events of a pod once PodResources shows all of its devices."""
+"""Sends the placement Events of a pod once PodResources shows all of its devices.
+
+*Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
+strategy prefers (``core.steering``). The *relay* puts numaplace between the kubelet and other device plugins
+(``daemon.features.relay``).
+"""
 
 from __future__ import annotations
 
@@ -67,8 +72,8 @@ class EventsFeature(Feature):
             return
         if view.nri:
             ours.add(CPU)
-        # As in the ``report`` command, CPUs from NRI and claimed devices count when deciding whether a
-        # container is split across NUMA nodes.
+        # As in the ``report`` command, CPUs from NRI and devices from DRA claims count when deciding whether
+        # a container is split across NUMA nodes.
         snapshot, kinds = view.with_claims(state.claims).snapshot, kinds_of(view.located)
         joined = {pod.key: pod for pod in snapshot.pods}
         not_chosen = self._relay.not_chosen() if self._relay else {}

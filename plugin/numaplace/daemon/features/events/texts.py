@@ -1,4 +1,8 @@
-"""Builds the Events about a container's devices: their NUMA nodes, and why numaplace chose them."""
+"""Builds the Events about a container's devices: their NUMA nodes, and why numaplace chose them.
+
+*Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
+strategy prefers (``core.steering``).
+"""
 
 from __future__ import annotations
 
@@ -28,8 +32,8 @@ MAX_ANSWERS = 512
 REMEMBERED_SECONDS = 300.0
 """How long a response to GetPreferredAllocation is kept.
 
-If no PodResources List has shown its devices by then, the kubelet did not follow it, and another pod may get
-them later.
+If no PodResources List has shown its devices by then, the kubelet did not follow the response, and another
+pod may get those devices later.
 """
 
 MAX_IDS = 4

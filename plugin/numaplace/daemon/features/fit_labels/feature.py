@@ -37,7 +37,7 @@ _ADVICE = "allow get and patch of nodes, as the chart does with a goal, or set c
 
 
 class Gate(Protocol):
-    """The binding gate. ``on_allowed`` is called with each pod that it allows, and its planned NUMA nodes."""
+    """The webhook for bindings. ``on_allowed`` is called with each allowed pod and its planned NUMA nodes."""
 
     @property
     def on_allowed(self) -> Subscribers[[Pod, tuple[int, ...]]]: ...
@@ -109,8 +109,8 @@ class FitLabelsFeature(Feature):
         self._arrivals.follow(specs)
         self._bound = frozenset(specs.pods)
         if not before <= self._bound:
-            # A pod has gone. Request two Lists, because the kubelet may learn of a forced deletion later than
-            # the daemon.
+            # A pod has gone. Request two PodResources Lists, because the kubelet may learn of a forced
+            # deletion later than the daemon.
             self._lists_due = 2
         self._changed.set()
 

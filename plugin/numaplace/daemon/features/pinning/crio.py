@@ -106,7 +106,8 @@ def since_creation(reported: ReportedContainers) -> list[Container]:
             continue
         remaining = parse_cpulist(one.resources.cpus) - taken
         taken |= remaining
-        # A container without any CPUs left loses its annotation, so that it is placed again.
+        # A container without any CPUs left loses numaplace's annotation of its CPUs, so that it is placed
+        # again.
         annotations = one.annotations if remaining else {}
         found.append(
             replace(one, resources=replace(one.resources, cpus=ranges(remaining)), annotations=annotations)

@@ -1,6 +1,7 @@
 """Finds the devices that a container holds, and their NUMA nodes.
 
-The devices can come from numaplace, from other device plugins, or from ResourceClaims.
+The devices can come from numaplace, from other device plugins, or from ResourceClaims. A *List* is a response
+of the kubelet's PodResources API.
 """
 
 from __future__ import annotations
@@ -184,8 +185,8 @@ class DeviceNodes:
     def _devices(self, blocks: Iterable[DeviceBlock]) -> dict[ResourceName, dict[DeviceId, Device]]:
         """Return the blocks' devices by resource.
 
-        numaplace's own data is preferred, because steering may have hidden a device's NUMA nodes from the
-        kubelet.
+        numaplace's own data is preferred, because steering (``core.steering``) may have hidden a device's
+        NUMA nodes from the kubelet.
         """
         state, ours = self._node.now, self._ours()
         devices: dict[ResourceName, dict[DeviceId, Device]] = {}

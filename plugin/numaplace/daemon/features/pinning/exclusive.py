@@ -1,4 +1,4 @@
-"""Mode ``exclusive``: numaplace is the node's CPU manager, and with ``nri.memory`` its memory manager.
+"""NRI mode ``exclusive``: numaplace is the node's CPU manager, and with ``nri.memory`` its memory manager.
 
 The managers are ports of the kubelet's (``core.managers``). Containers with whole CPUs in Guaranteed pods get
 exclusive ones, and all others run in the shared pool.

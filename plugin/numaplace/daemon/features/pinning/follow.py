@@ -1,6 +1,8 @@
 """Mode ``follow``: pins containers to the NUMA nodes of their devices, and leaves other containers alone.
 
-``core.pinning.follow`` decides. This module applies its decisions to the events of the container runtime.
+``core.pinning.follow`` decides. This module applies its decisions to the events of the container runtime. The
+mode is set by ``nri.mode``. In the mode ``exclusive``, which may have run before, numaplace is the node's CPU
+manager.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Holds the current ledger of mode ``exclusive``, and applies plans, assignments and releases to it.
+"""Holds the current ledger of NRI mode ``exclusive``, and applies plans, assignments and releases to it.
 
 The *ledger* (``core.pinning.ledger``) records each container's *holding*: its exclusive CPUs and its memory.
-This module runs on the event loop, and gives each plan a deadline.
+A *plan* chooses the CPUs and memory of all of a pod's containers together (``core.pinning.plan``). This
+module runs on the event loop, and gives each plan a deadline.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ from numaplace.util.errors import PodRefusedError
 
 BY_CPU = "because it requests whole CPUs"
 PLAN_SECONDS = 0.15
-"""The deadline of a plan that the container runtime or the binding gate waits for."""
+"""The deadline of a plan that the container runtime or the webhook for pods' bindings waits for."""
 
 
 class Holdings:

@@ -47,7 +47,7 @@ def _read(config: Config) -> tuple[Machine, bool]:
 
 
 async def read_allocator(config: Config, state: HostState) -> Allocator:
-    """Return the allocator of mode ``exclusive``; ``InputError`` if the settings do not fit the node."""
+    """Return the allocator of ``nri.mode: exclusive``; ``InputError`` if the settings do not fit the node."""
     host, settings = config.host, placement_settings(config)
     cpus = await in_thread(partial(read_cpu_topology, host.sysfs, procfs=host.procfs), name="CPU topology")
     if state.reserved_cpus:
@@ -56,7 +56,7 @@ async def read_allocator(config: Config, state: HostState) -> Allocator:
 
 
 def host_of(machine: Machine) -> Host:
-    """Return the CPUs and memory that mode ``follow`` can use."""
+    """Return the CPUs and memory that ``nri.mode: follow`` can use."""
     limits = machine.limits
     cpus = {node: online - limits.excluded for node, online in machine.topology.cpus.items()}
     hugepages = {node: hugepages_in(amounts) for node, amounts in machine.memory.items()}

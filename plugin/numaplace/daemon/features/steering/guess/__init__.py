@@ -1,1 +1,4 @@
-"""Steering without the binding gate: predicts the next pod from declared and observed requests."""
+"""Steering without the binding gate: predicts the next pod from declared and observed requests.
+
+``core.steering`` defines *steering* and the *binding gate*.
+"""

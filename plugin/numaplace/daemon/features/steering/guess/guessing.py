@@ -1,6 +1,7 @@
 """Steers without knowing the next pod, by publishing topology that suits every request that may arrive.
 
-The *withheld set* names the NUMA nodes whose free devices are published without topology.
+The *withheld set* names the NUMA nodes whose free devices are published without topology, so that the kubelet
+picks other NUMA nodes. ``core.steering`` explains this *steering*, and the *binding gate*.
 
 - **In Allocate** the set for the next admission is computed and sent before the response, because the kubelet
   admits the next pod right after it. That needs a PodResources List that was requested after the kubelet's

@@ -1,7 +1,8 @@
 """Computes the withheld set for the next admission while the kubelet waits for Allocate's response.
 
-The *withheld set* names the NUMA nodes whose free devices are published without topology. A *grant* is the
-assignment of devices by one Allocate call.
+The *withheld set* names the NUMA nodes whose free devices are published without topology, so that the kubelet
+picks other NUMA nodes (*steering*, see ``core.steering``). A *List* is a response of the kubelet's
+PodResources API. A *grant* is the assignment of devices by one Allocate call.
 """
 
 from __future__ import annotations

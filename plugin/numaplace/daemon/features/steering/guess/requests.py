@@ -1,4 +1,8 @@
-"""The requests that may arrive, and the pods that are about to be admitted."""
+"""The requests that may arrive, and the pods that are about to be admitted.
+
+Without knowing the next pod, steering (``core.steering``) must publish device topology that suits all of
+these requests.
+"""
 
 from __future__ import annotations
 
