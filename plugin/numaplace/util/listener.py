@@ -5,7 +5,8 @@ in one of three pools:
 
 - *Ordinary* connections are limited in total and for each client address, and can be evicted.
 - A *kept* connection is exempt from eviction while its request waits, for example until a pod may be bound.
-- Connections from a *trusted* address, such as the binding gate's, are never evicted.
+- Connections from a *trusted* address, such as the gate's, are never evicted. The *gate* is numaplace's
+  admission webhook (``numaplace.gate``).
 """
 
 from __future__ import annotations

@@ -10,7 +10,8 @@ unless the delay was the event loop's own computing. For example, if the daemon 
 moments within 600 ms while it awaits a PodResources List, only 18 ms count. Throttling by a CPU limit is
 discounted in the same way. On an idle node, the counted time equals the wall-clock time.
 
-Use ``asyncio.timeout`` where the caller has a limit of its own, as the container runtime and the gate have.
+Use ``asyncio.timeout`` where the caller has a limit of its own, as the container runtime and numaplace's
+admission webhook (``numaplace.gate``) have.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ _VERBS = "class/infiniband_verbs"
 class HostFunctions:
     """Describes the PCI functions of a host that has these ``numa_nodes``.
 
-    A topology file, if there is one, is read once at construction, and is applied as in ``PciPlaces``.
+    An NCCL topology file, if there is one, is read once at construction, and is applied as in ``places``.
     """
 
     def __init__(self, roots: HostRoots, numa_nodes: Collection[int], *, switch_ports: SwitchPorts) -> None:

@@ -19,7 +19,7 @@ _EMULATED_PORT_VENDORS = ("0x1b36", "0x15ad")
 
 
 def is_flat(roots: HostRoots, located: LocatedResources) -> bool:
-    """Return whether the bus is flat and no valid topology file shows the GPU-NIC pairs. Reads files.
+    """Return whether the bus is flat and no valid NCCL topology file shows the pairs. Reads files.
 
     ``located`` has each device's ``Site``, which is its position in the PCI tree (``core.model.pci``).
     """

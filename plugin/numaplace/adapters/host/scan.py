@@ -29,7 +29,7 @@ class Scan:
     """The result of one scan of the host. ``warnings`` are complete sentences.
 
     ``failed`` means that the source could not scan at all, for example without a PCI bus or with an invalid
-    file. The devices are then unknown rather than gone, so the inventory keeps those that it has.
+    file. The devices are then unknown rather than gone, so those of earlier scans are kept (``inventory``).
     """
 
     devices: tuple[Device, ...] = ()

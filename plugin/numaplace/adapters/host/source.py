@@ -1,4 +1,7 @@
-"""The table of device sources, and the function that creates a source from its configuration."""
+"""The table of device sources, and the function that creates a source from its configuration.
+
+A *device source* finds one resource's devices on the host (``scan.Source``).
+"""
 
 from __future__ import annotations
 

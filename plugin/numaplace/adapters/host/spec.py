@@ -1,4 +1,7 @@
-"""The settings of each kind of device source, as frozen records. The configuration has validated them."""
+"""The settings of each kind of device source, as frozen records. The configuration has validated them.
+
+A *device source* finds one resource's devices on the host (``scan.Source``).
+"""
 
 from __future__ import annotations
 

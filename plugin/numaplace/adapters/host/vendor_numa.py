@@ -72,7 +72,8 @@ def rule_for(roots: HostRoots, ids: Collection[DeviceId]) -> str:
 def topology_file_lookup(roots: HostRoots) -> NumaLookup:
     """Return the lookup for a resource without a rule.
 
-    It finds NUMA nodes only in the topology file, and only for devices that have none in sysfs.
+    It finds NUMA nodes only in the NCCL topology file (``topology_file``), and only for devices that have
+    none in sysfs.
     """
     return _HostLookup(by_any_rule, roots, from_sysfs=False)
 

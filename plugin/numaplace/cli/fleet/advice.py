@@ -74,7 +74,8 @@ def _vendor_may_split(
 
     The answer depends on what the container requests:
 
-    - For shares of cards, the plugin uses the least busy cards, on whichever NUMA node they are.
+    - For shares of cards, such as time slices, the plugin uses the least busy cards, on whichever NUMA node
+      they are.
     - For one whole device, the plugin follows numaplace's preference.
     - For several whole devices, the plugin keeps them together. But it chooses their NUMA node by the links
       between the devices, which numaplace does not know.
@@ -119,7 +120,7 @@ def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
 
 
 def _policy_doubts(state: State, counted: Amounts, *, may_stray: Collection[ResourceName]) -> Iterator[str]:
-    """Yield the doubts on a node without an aligning policy.
+    """Yield the doubts on a node whose kubelet is not known to align resources.
 
     ``counted`` has the requested resources that have NUMA nodes. ``may_stray`` are those that also have free
     devices outside the room.

@@ -1,4 +1,7 @@
-"""Renders the PCIe levels between devices as a table and as a JSON document, without any I/O."""
+"""Renders the PCIe levels between devices as a table and as a JSON document, without any I/O.
+
+A *level* is the distance between two devices, as in ``nvidia-smi topo -m`` (``core.model.pci.Level``).
+"""
 
 from __future__ import annotations
 

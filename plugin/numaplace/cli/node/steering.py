@@ -1,6 +1,7 @@
 """Steering in ``numaplace inspect``: restores withheld device topology, and renders the STEERING section.
 
-Steering *withholds* topology: it publishes some free devices without their NUMA nodes.
+Steering *withholds* topology: it publishes some free devices without their NUMA nodes, so that the kubelet
+chooses other NUMA nodes (``core.steering``).
 """
 
 from __future__ import annotations

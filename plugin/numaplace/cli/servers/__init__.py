@@ -1,1 +1,1 @@
-"""Commands that the chart runs: ``run`` for the daemon, and ``gate``."""
+"""Commands that the chart runs: ``run`` for the daemon, and ``gate`` for the admission webhooks."""

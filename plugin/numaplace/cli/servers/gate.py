@@ -1,4 +1,7 @@
-"""``numaplace gate``: the admission webhooks for bindings and new pods."""
+"""``numaplace gate``: the admission webhooks for bindings and new pods.
+
+This *binding gate* announces each pod to its node's daemon before the pod is bound (``numaplace.gate``).
+"""
 
 from __future__ import annotations
 

@@ -84,7 +84,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     command = parser()
     _recover_first(command.parse_known_args(argv)[0], console.env)
     loader = config_loader(command.parse_args(argv), console.env)
-    # The watchdog may need a fork, which is only safe before gRPC is loaded.
+    # The watchdog (``daemon.watchdog``) may need a fork, which is only safe before gRPC is loaded.
     with running_watchdog() as watchdog:
         with importing():
             from numaplace.daemon.app import serve

@@ -114,10 +114,10 @@ def device_hints(
     numa_nodes: tuple[int, ...],
     over_all_nodes: bool = False,
 ) -> Sequence[Hint]:
-    """Return a hint for each set of device-bearing NUMA nodes that can hold the request, narrow sets first.
+    """Return a hint for each set of NUMA nodes with devices that can hold the request, smallest sets first.
 
-    ``devices`` are all published devices, healthy or not; they determine which width is preferred. They are
-    counted per distinct mask, so the work grows with the number of NUMA nodes, not of devices.
+    ``devices`` are all published devices, healthy or not; they determine which size of set is preferred. They
+    are counted per distinct mask, so the work grows with the number of NUMA nodes, not of devices.
 
     With ``over_all_nodes``, the sets also include NUMA nodes without devices, as in kubelets before 1.36.
     That does not change which sets are preferred.

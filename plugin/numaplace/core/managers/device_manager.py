@@ -1,7 +1,7 @@
 """The state of the kubelet's device manager, and its steps for one container.
 
 ``DeviceManager`` holds the allocations and runs a container's admission as a generator of calls to the
-plugins; its caller, the *driver*, makes the calls (over gRPC, or to the placement engine directly).
+plugins. The generator's caller, the *driver*, makes the calls: over gRPC, or directly to ``core.placement``.
 
 Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager``: ``Allocate``, ``allocateContainerResources``,
 ``UpdateAllocatedDevices``, ``genericDeviceUpdateCallback``, ``markResourceUnhealthy``, ``readCheckpoint``,

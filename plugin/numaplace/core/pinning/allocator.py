@@ -4,7 +4,7 @@ The CPU and memory managers are ports of the kubelet's (``core.managers.cpu``, `
 the same option names. They differ from the kubelet's in three ways:
 
 - Reserving CPUs is optional.
-- ``shared_min`` CPUs of each NUMA node stay in the shared pool, so that no container is left without CPUs.
+- On each NUMA node, ``shared_min`` CPUs stay in the shared pool, so that no container is left without CPUs.
 - They respect the ``HostLimits``.
 
 Names that end in ``_bits`` are sets of CPUs, as bit masks.

@@ -1,4 +1,7 @@
-"""Stores a container's exclusive CPUs and memory in its annotation, so a restart needs no state on disk."""
+"""Stores a container's exclusive CPUs and memory in its annotation, so a restart needs no state on disk.
+
+Together, those CPUs and that memory are the container's *holding* (see the module ``ledger``).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The device manager that a pod's plan uses, and the description of the node's devices that it needs."""
+"""The device manager that a pod's plan uses, and the description of the node's devices that it needs.
+
+A *plan* chooses the CPUs, memory and devices of a pod's containers together (``plan``).
+"""
 
 from __future__ import annotations
 
@@ -34,8 +37,8 @@ class ResourceDevices:
     - ``in_use`` are the devices that any container holds.
     - ``freed_at`` has the time at which each device was last released, in seconds, for ``pick_devices``.
     - ``index`` is an existing index of ``devices``, which saves building one.
-    - ``fixed`` is true if another plugin or DRA has already chosen the pod's devices. They then give topology
-      hints, whatever the pod's spec requests.
+    - ``fixed`` is true if another plugin or DRA has already chosen the pod's devices. Those devices then give
+      topology hints, whatever the pod's spec requests.
     """
 
     devices: Mapping[DeviceId, Device]

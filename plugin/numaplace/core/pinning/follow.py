@@ -3,8 +3,8 @@
 If another component has already set its CPUs, only its memory is bound to their NUMA nodes.
 
 An unpinned container can use every CPU, and pinning must not give it less than it requests. So the CPU
-requests of the containers that are pinned to a NUMA node may not exceed its CPUs. A container that would
-exceed them is *left alone*: it is not pinned.
+requests of the containers that are pinned to a NUMA node may not exceed that NUMA node's CPUs. A container
+that would exceed this limit is *left alone*: it is not pinned.
 """
 
 from __future__ import annotations

@@ -28,7 +28,8 @@ class Holding:
 
     - ``cpu_bits`` is a bit mask of CPUs. If it is 0, the container runs in the shared pool.
     - ``memory`` is empty if the container's memory may come from any NUMA node.
-    - ``created`` is true once the runtime has created the container. Until then, the holding is only planned.
+    - ``created`` is true once the runtime has created the container. Until then, the holding is only planned
+      (``lifecycle``).
     - ``foreign`` is true if another component has set the CPUs. numaplace neither changes them, nor assigns
       them to another container.
     """

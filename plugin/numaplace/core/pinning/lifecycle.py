@@ -106,8 +106,8 @@ def assign(
     """Assign CPUs and memory to a container that is being created, and reserve them for later containers.
 
     Return the new ledger, and the new plans by container. There are no new plans if an earlier plan covers
-    this container. A container that restarts keeps its holding. It is planned again only if it is entitled to
-    exclusive CPUs and got none before.
+    this container. A container that restarts keeps its holding. That container is planned again only if it is
+    entitled to exclusive CPUs and got none before.
     """
     ledger = _without_reservation(ledger, pod)
     holding = ledger.of(pod.uid, container)

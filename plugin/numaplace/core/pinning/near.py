@@ -38,7 +38,7 @@ def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
 
 
 class NearCpus(StatefulProvider[CpuState]):
-    """The CPU manager of a plan. It divides a container's CPUs among its leading devices."""
+    """The CPU manager for ``plan``. It divides a container's CPUs among its leading devices."""
 
     def __init__(self, allocator: Allocator, devices: PlannedDevices) -> None:
         super().__init__(allocator.cpu)
@@ -117,7 +117,7 @@ def divide_cpus(
 
 
 class NearMemory(StatefulProvider[MemoryState]):
-    """The memory manager of a plan. Memory follows the exclusive CPUs, or else the leading devices."""
+    """The memory manager for ``plan``. Memory follows the exclusive CPUs, or else the leading devices."""
 
     def __init__(
         self, allocator: Allocator, devices: PlannedDevices, cpus: StatefulProvider[CpuState]

@@ -6,6 +6,9 @@ strategy and weights of KEP-6007. Under ``best-effort`` it differs from the kube
 - A failed allocation does not reject the pod. A container that cannot get exclusive CPUs runs in the shared
   pool, and memory that fits no NUMA node may come from any.
 - CPUs and memory follow the devices instead of the merged topology hint (``core.pinning.near``).
+
+The *ledger* records each container's *holding*: its exclusive CPUs and its memory (see the module
+``ledger``).
 """
 
 from __future__ import annotations

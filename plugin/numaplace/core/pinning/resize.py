@@ -1,4 +1,8 @@
-"""In-place resize: grows or shrinks a container's current exclusive CPUs and memory."""
+"""In-place resize: grows or shrinks a container's current exclusive CPUs and memory.
+
+The *ledger* records each container's *holding*: its exclusive CPUs and its memory (see the module
+``ledger``).
+"""
 
 from __future__ import annotations
 
@@ -47,8 +51,8 @@ def resize(
     free.
 
     If CPUs cannot be added, the container keeps its current ones. Memory that no longer fits its NUMA nodes
-    may come from further ones, because the kubelet has already granted it. If nothing changes, the same
-    ledger is returned.
+    may come from other NUMA nodes, because the kubelet has already accepted the resize. If nothing changes,
+    the same ledger is returned.
     """
     holding = ledger.of(pod.uid, container.name)
     if holding is None or holding.foreign:

@@ -1,4 +1,4 @@
-"""Mode ``exclusive``: limits a container in the shared pool to the pool's CPUs near its devices."""
+"""``nri.mode: exclusive``: limits a container in the shared pool to the pool's CPUs near its devices."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Follower = tuple[Sequence[int], int]
 def shared_beside(
     allocator: Allocator, ledger: Ledger, followers: Mapping[ContainerKey, Follower]
 ) -> dict[ContainerKey, int]:
-    """Return for each container the shared CPUs on its devices' NUMA nodes, as mode ``follow`` would.
+    """Return for each container the shared CPUs on its devices' NUMA nodes, as the module ``follow`` would.
 
     Containers are considered in order. Those whose requests no longer fit are omitted, and run on the whole
     pool.

@@ -1,4 +1,8 @@
-"""Converts the CPUs and memory that numaplace assigns through NRI to a ``NodeView``, for reports."""
+"""Converts the CPUs and memory that numaplace assigns through NRI to a ``NodeView``, for reports.
+
+The *ledger* records each container's *holding*: its exclusive CPUs and its memory (see the module
+``ledger``). A container is *planned* if it has a holding, but the runtime has not created it yet.
+"""
 
 from __future__ import annotations
 

@@ -19,7 +19,8 @@ pod with 2 GPUs, on nodes that have two NUMA nodes with 4 GPUs each:
 The chart's ``affinity-policy.yaml`` builds the same terms from variables with the same names, and
 ``e2e/cluster/test_fit_labels.py`` compares both on generated pods.
 
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+The *marker* is a mock device that a pod without real devices requests, so that numaplace can influence its
+NUMA node (``core.steering``).
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The dependencies and settings that the node passes to each of its resources."""
+"""The dependencies and settings that the node passes to each of its resources.
+
+*Steering* publishes some free devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
+(``core.steering``).
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,8 @@ class ResourceSteering(Protocol):
     def acts(self) -> bool:
         """Whether Allocate must await ``deliver_next`` before it responds.
 
-        Otherwise it is enough to call ``granted`` after the response.
+        That method sends the device lists for the next admission. Otherwise it is enough to report the
+        allocation with ``granted`` after the response.
         """
 
     def preference_requested(self, resource: ResourceName) -> bool:

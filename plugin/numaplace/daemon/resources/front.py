@@ -97,7 +97,7 @@ class Front:
     def listed(self, bypass_count: int) -> None:
         """Update ``bypassed`` after a PodResources List.
 
-        ``bypass_count`` counts the Lists in which pods gained devices without a call to numaplace
+        ``bypass_count`` counts the List responses in which pods gained devices without a call to numaplace
         (``NodeState.bypass_counts``). The count at the first List is ignored, because it covers pods from
         before the registration.
         """

@@ -1,4 +1,7 @@
-"""Finds the devices of a resource that pods hold, also after a restart of the kubelet or of numaplace."""
+"""Finds the devices of a resource that pods hold, also after a restart of the kubelet or of numaplace.
+
+A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
+"""
 
 from __future__ import annotations
 

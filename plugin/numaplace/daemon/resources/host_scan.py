@@ -1,4 +1,7 @@
-"""Scans the host for one device source. Each scan runs in a thread, so a hanging one blocks nothing."""
+"""Scans the host for a resource's devices. Each scan runs in a thread, so a hang blocks nothing.
+
+A *source* reads the host's files and returns the devices (``adapters.host.scan``).
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ class ScanResult:
 class HostScanner:
     """Scans the host on request, and never runs two scans at once.
 
-    Once two consecutive scans have the same result, later ones only repeat the same file reads, until a read
+    Once two consecutive scans have the same result, later scans only repeat the same file reads, until a read
     returns something else. That detects every change as soon as a full scan would, at a third of the cost.
     """
 

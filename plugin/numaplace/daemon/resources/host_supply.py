@@ -1,4 +1,9 @@
-"""Supplies a resource with the devices that scans find on the host, and responds to Allocate for them."""
+"""Supplies a resource with the devices that scans find on the host, and responds to Allocate for them.
+
+A *source* scans the host (``adapters.host.scan``), and the *inventory* tracks its devices from scan to scan
+(``adapters.host.inventory``). A *List* is a response of the kubelet's PodResources API, with the resources of
+each pod.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +54,7 @@ In contrast, an id such as ``0`` of another plugin says nothing about numaplace'
 
 
 class HostSupply:
-    """Implements ``Supply`` by scanning a device source on the host."""
+    """Implements ``supply.Supply`` with the scans of one source."""
 
     external = awaited = away = False
     front = None
@@ -162,7 +167,7 @@ class HostSupply:
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_LIST_SECONDS):
                 await first_list.wait()
-        # The resources scan one after the other. Setting the event spares the later ones the same wait.
+        # The resources scan one after the other. Setting the event spares the later resources the same wait.
         first_list.set()
 
     @property

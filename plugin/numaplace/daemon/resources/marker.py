@@ -1,9 +1,9 @@
 """Serves the *marker* ``numaplace.io/numa``: a resource of mock devices that give a container nothing.
 
-Requesting a marker lets steering influence the NUMA node of a container that needs no real device. Markers
-have a topology only during a *turn*, in which the kubelet admits a pod that the binding gate
-(``numaplace.gate``) has announced. Markers are not part of the node's state, so no score or report counts
-them.
+*Steering* influences the kubelet's choice of NUMA node through the topology of published devices
+(``core.steering``). Requesting a marker extends that to a container that needs no real device. Markers have a
+topology only during a *turn*, in which the kubelet admits a pod that the binding gate (``numaplace.gate``)
+has announced. Markers are not part of the node's state, so no score or report counts them.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def _markers(nodes: tuple[int, ...]) -> tuple[Device, ...]:
 
 
 class MarkerSupply:
-    """Implements ``Supply`` with a fixed list of markers."""
+    """Implements ``supply.Supply`` with a fixed list of markers."""
 
     external = True
     awaited = away = False

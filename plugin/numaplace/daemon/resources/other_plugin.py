@@ -49,7 +49,7 @@ A restarted kubelet lists its running pods again one by one, with the devices th
 """
 
 CERTAIN_LISTS = 2
-"""How many Lists must show devices that were allocated without a call before another plugin is reported."""
+"""Another plugin is reported once this many PodResources Lists show allocations that bypassed numaplace."""
 
 
 class Capacity(Protocol):

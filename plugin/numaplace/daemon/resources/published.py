@@ -1,7 +1,7 @@
 """The device list that ListAndWatch sends for a resource.
 
-Steering may *withhold* a NUMA node: its free devices are then listed without topology, so that the kubelet's
-Topology Manager prefers another NUMA node.
+Steering (``core.steering``) may *withhold* a NUMA node: its free devices are then listed without topology, so
+that the kubelet's Topology Manager prefers another NUMA node.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Runs the two supervised tasks of a resource: following its devices, and registering with the kubelet.
 
 The devices come from a ``Supply``. A resource registers either with a device list of its own, or as a
-``Front``: a newer endpoint that forwards calls to a vendor plugin, and sends no list.
+``Front``: a newer endpoint that forwards calls to a vendor plugin, and sends no list. The second way is
+called *attaching* (``front``).
 
 A *supply* provides one resource's devices and the responses to Allocate, from the host or from a vendor's
 plugin.
@@ -131,7 +132,7 @@ class RunningResource:
     def listed(self, bypass_count: int) -> None:
         """Check after a PodResources List whether the kubelet calls another plugin.
 
-        ``bypass_count`` counts the Lists in which pods gained devices without a call to numaplace
+        ``bypass_count`` counts the List responses in which pods gained devices without a call to numaplace
         (``NodeState.bypass_counts``).
         """
         if self._front is not None:
@@ -268,7 +269,7 @@ class RunningResource:
         Cancelling this task takes effect only after the front has left, so the caller must also call
         ``front.end``.
         """
-        # Imported with its first use: a daemon without the relay does not need it.
+        # Imported at its first use: a daemon that never attaches does not need it.
         from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 
         if not self._was_in_front:

@@ -1,8 +1,9 @@
 """The device plugin service of one resource: publishes its devices, and responds to the kubelet's calls.
 
 A *supply* provides one resource's devices and the responses to Allocate, from the host or from a vendor's
-plugin. To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet
-chooses other NUMA nodes.
+plugin. *Steering* publishes free devices without their NUMA nodes, which are then *withheld*, so that the
+kubelet chooses other NUMA nodes (``core.steering``). numaplace *attaches* to a vendor's plugin by registering
+the same resource, so that it gets the kubelet's calls (``core.attaching``).
 """
 
 from __future__ import annotations
@@ -34,8 +35,8 @@ from numaplace.util.errors import PeerError
 class ResourceService:
     """Implements ``adapters.kubelet.plugin.service.PluginHandler`` for one resource.
 
-    The ``Supply`` provides the devices and the responses to Allocate. The node's decider chooses the devices
-    for GetPreferredAllocation.
+    The ``Supply`` provides the devices and the responses to Allocate. The decider
+    (``daemon.preference.decider``) chooses the devices for GetPreferredAllocation.
     """
 
     def __init__(
@@ -49,7 +50,7 @@ class ResourceService:
         self._index = index_devices(())
         self._offered: tuple[Device, ...] | None = None
         self.in_front = False
-        """Whether numaplace is registered in front of a vendor plugin, and only forwards calls to it.
+        """Whether numaplace is attached to a vendor plugin, and only forwards calls to it.
 
         The kubelet then has that plugin's device list, so steering treats the resource as another plugin's.
         """
@@ -158,7 +159,7 @@ class ResourceService:
         hidden = self.topology.hidden
         lost = hidden.mixes(available, must_include) and self._steering.lost_alignment(self.resource)
         # If steering has just withheld the NUMA node that the Topology Manager chose, the kubelet may offer
-        # devices of other NUMA nodes too. Restrict the choice to the NUMA node that it chose.
+        # devices of other NUMA nodes too. Restrict the choice to the Topology Manager's NUMA node.
         if lost or hidden.changed_since(call.at_seconds - DECISION_TO_CALL_SECONDS):
             available = hidden.considered_by_kubelet(available, must_include, size)
         if unusable := self._supply.unusable.difference(must_include):

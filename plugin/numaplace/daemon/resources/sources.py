@@ -1,6 +1,7 @@
 """Builds the device source of a configured resource.
 
-The conversion is here because ``config`` and ``adapters.host`` do not import each other.
+A *device source* finds the resource's devices on the host (``adapters.host.scan``). The conversion is here
+because ``config`` and ``adapters.host`` do not import each other.
 """
 
 from __future__ import annotations

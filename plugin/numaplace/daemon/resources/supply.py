@@ -49,7 +49,8 @@ class Supply(Protocol):
     def front(self) -> Front | None:
         """The registration in front of the vendor plugin, or ``None`` if numaplace is not attached to it.
 
-        An attached plugin is itself registered with the kubelet, and numaplace only forwards calls to it.
+        An attached plugin is itself registered with the kubelet, and numaplace only forwards calls to it (see
+        the module ``front``).
         """
 
     @property

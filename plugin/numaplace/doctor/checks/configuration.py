@@ -48,9 +48,9 @@ def configuration(facts: Facts) -> Iterator[Finding]:
 def _idle_strategy(facts: Facts) -> Iterator[Finding]:
     """Yield a problem if the node has devices, and the strategy chooses none of them.
 
-    That happens if the chart's ``goal`` is the only setting, and the kubelet is too old for numaplace to
-    attach to the vendors' plugins. Under an aligning policy, the check ``steering`` says whether the strategy
-    can act.
+    That happens if the chart's ``goal`` is the only setting, and the kubelet is too old for numaplace to take
+    over the calls to the vendors' plugins (``core.attaching``). Under a Topology Manager policy other than
+    ``none``, the check ``steering`` says whether the strategy can act.
     """
     config, relay = facts.config, facts.daemon.relay if facts.daemon else None
     if relay is None or facts.policy != PolicyName.NONE or config.strategies <= {Strategy.NONE}:

@@ -1,4 +1,7 @@
-"""Finds entries of ``steering.requests`` that exceed this node. Steering still takes them into account."""
+"""Finds entries of ``steering.requests`` that exceed this node. Steering still takes them into account.
+
+That setting lists the container requests for which steering plans (``core.steering.guess``).
+"""
 
 from __future__ import annotations
 

@@ -128,7 +128,8 @@ def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
     """Judge the dry-run binding of a pod that does not exist.
 
     The gate denies that binding, with its own health as the message (``gate.decide.PROBE_POD``). If the API
-    server cannot call the gate, it goes on with the binding, and reports that the pod is not found.
+    server cannot call the gate, the API server goes on with the binding, and reports that the pod is not
+    found.
     """
     if not objects.webhooks:
         if objects.waits:

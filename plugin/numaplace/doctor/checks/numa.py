@@ -143,8 +143,8 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
 def _unpublished(facts: Facts) -> Iterator[Finding]:
     """Find the GPUs and NICs that a vendor's plugin lists without NUMA nodes, as HAMi's does by default."""
     configured = {resource.name: resource for resource in facts.config.resources}
-    # The daemon may know NUMA nodes that the kubelet does not: it may read them from a file, or steering may
-    # be hiding them from the kubelet just now.
+    # The daemon may know NUMA nodes that the kubelet does not: it may read them from a file, or it may be
+    # hiding them from the kubelet just now (``core.steering``).
     samples = facts.daemon.values("numaplace_allocatable") if facts.daemon else ()
     known = {
         sample.labels.get("resource")

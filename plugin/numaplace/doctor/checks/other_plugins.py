@@ -48,7 +48,8 @@ def other_plugins(facts: Facts) -> Iterator[Finding]:
 def _may_attach(facts: Facts, resource: ResourceConfig) -> bool:
     """Return whether the resource's plugin may register with the kubelet, since numaplace attaches to it.
 
-    The check ``relay`` reports on such resources.
+    numaplace then only forwards the kubelet's calls (``core.attaching``). The check ``relay`` reports on such
+    resources.
     """
     relay = facts.config.relay
     return relay.attach and resource.relay is not None and not accepted(relay.exclude, resource.name)

@@ -286,7 +286,7 @@ def _advice(code: str, seen: Steering, config: Config) -> str:
     if code == Reason.POLICY_UNKNOWN and (more := advice(config, policy)):
         return f"{REMEDIES[Reason.POLICY_UNKNOWN].for_node}. Unless the policy is none, also {more}"
     # Under best-effort, ``advice`` does not mention steering.requests, because steering can learn requests
-    # from pods. Here it has learned none.
+    # from pods. Here steering has learned none.
     if code == Reason.REQUESTS_UNKNOWN and policy == PolicyName.BEST_EFFORT:
         return REMEDIES[Reason.REQUESTS_UNKNOWN].for_node
     if code in _OF_SETTINGS and (missing := advice(config, policy)):

@@ -19,7 +19,8 @@ def read_amounts(
 ) -> dict[ResourceName, int]:
     """Return the amounts of all remaining keys; a key that is not a resource is a problem.
 
-    ``of_pod`` also allows the resources that no manager allocates. ``size`` reads memory and hugepages.
+    ``of_pod`` also allows the resources that none of the kubelet's managers allocates. ``size`` reads memory
+    and hugepages.
     """
     amounts: dict[ResourceName, int] = {}
     for name, node in tuple(keys.rest()):

@@ -1,4 +1,7 @@
-"""Pods of Kubernetes manifests: Pods, objects of any kind with pod templates, and Lists of them."""
+"""Pods of Kubernetes manifests: Pods, objects of any kind with pod templates, and lists of them.
+
+A *note* tells the user about input that is not applied (``not_applied``).
+"""
 
 from __future__ import annotations
 
@@ -94,7 +97,7 @@ class Workload:
 
     @property
     def created(self) -> str:
-        """A stored Pod's ``creationTimestamp``; the API server writes it in UTC, so it sorts as text."""
+        """A Pod's ``creationTimestamp``, if set; the API server writes it in UTC, so it sorts as text."""
         return text_at(self.keys.section, "metadata", "creationTimestamp") if self.kind == "Pod" else ""
 
     def status(self, name: str) -> str:
@@ -173,7 +176,10 @@ def unlisted(document: Node) -> Iterator[Node]:
 
 
 def is_manifest(keys: Keys) -> bool:
-    """Return whether a mapping is a Kubernetes object rather than a scenario's short form."""
+    """Return whether a mapping is a Kubernetes object.
+
+    Otherwise it is a scenario's step, or a pod in the scenario's flatter form (``pods.read_short_pod``).
+    """
     return any(name in keys.section.entries for name in ("kind", "spec", "items"))
 
 
@@ -187,9 +193,10 @@ def read_manifests(
 ) -> Manifests:
     """Return the workloads of the objects; problems are added to those of the file.
 
-    An object without pods gets a note, unless its kind has no effect. With ``need_pods``, it is a problem if
-    no object has pods. If there are several objects, pods that have ended are left out. An owner, such as a
-    Deployment, is left out if its pods or ReplicaSets are among the objects, so that no pod counts twice.
+    An object without pods gets a note, unless its kind is in ``WITHOUT_EFFECT``. With ``need_pods``, it is a
+    problem if no object has pods. If there are several objects, pods that have ended are left out. An owner,
+    such as a Deployment, is left out if its pods or ReplicaSets are among the objects, so that no pod counts
+    twice.
 
     With ``runtimes``, the templates of ``_RUNTIMES`` are workloads too. That suits commands that examine one
     pod. A scenario does not use it, because it would then create pods that do not exist. With ``claims``,

@@ -113,8 +113,8 @@ def _of_placement(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
     if scenario.enforcement is Enforcement.NRI:
         for name, why in _cpu_options(placement.cpu_options, machine):
             yield "nri.policyOptions", name, why
-    # Every goal turns this setting on. So only a file that sets it explicitly, and has no distances, gets a
-    # note.
+    # Every value of ``goal`` turns this setting on. So only a file that sets it explicitly, and has no
+    # distances, gets a note.
     if scenario.states_closest and placement.prefer_closest and not machine.distances:
         yield "preferClosestNUMANodes", "true", _NO_DISTANCES
     for name, why in _missing(placement.weights, machine):

@@ -64,11 +64,12 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         if resource.exclude_topology and resource.name in devices:
             devices[resource.name] = tuple(replace(device, nodes=()) for device in devices[resource.name])
     if attached is None:
-        # As in the chart, a goal attaches numaplace to the plugins of the devices that it does not serve.
+        # As in the chart, the key ``goal`` attaches numaplace to the plugins of the devices that it does not
+        # serve itself, so that it gets the kubelet's calls (``core.attaching``).
         attached = () if goal is None else tuple(devices.keys() - own_resources(config))
     choosers = {one.name: one.relay.chooser for one in config.resources if one.relay is not None}
-    # A scenario need not name device sources. So without a goal, numaplace serves each resource that it does
-    # not relay.
+    # A scenario need not say how devices are found. So without ``goal``, numaplace itself serves each
+    # resource that is not attached and has no ``relay`` section.
     own = set(devices) if goal is None and enforcement.plugin_decides else own_resources(config)
     named = {"resources": [resource.name for resource in config.resources], "attached": attached}
     return replace(

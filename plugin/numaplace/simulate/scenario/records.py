@@ -74,8 +74,8 @@ class Machine:
             located = replace(located, plugin=self.plugins[resource])
         if located.plugin is not None and located.plugin.choice is Choice.ADDRESSES:
             located = replace(located, hives=_hives(located.masks, self.links.get(resource, {})))
-        # A scenario's ids may be invented, such as gpu-0-3, and then do not show what a device is. Under a
-        # vendor's usual resource name, assume whole cards.
+        # A scenario's ids may be invented, such as gpu-0-3, and then do not show whether a device is a whole
+        # card or a share of one. Under a vendor's usual resource name, assume whole cards.
         has_usual_name = located.plugin is not None and resource in located.plugin.own_resources[:1]
         if (
             has_usual_name
@@ -91,7 +91,7 @@ class Machine:
 
 
 def _hives(gpus: Iterable[DeviceId], links: Links) -> tuple[Ids, ...]:
-    """Return the XGMI hives; none unless the links divide all GPUs into fully linked groups."""
+    """Return the groups of fully linked AMD GPUs (XGMI *hives*); none unless every GPU is in one."""
     hive_of = {gpu: NO_IDS.union(*(pair for pair in links if gpu in pair)) for gpu in gpus}
     are_hives = all(hive and all(hive_of[gpu] == hive for gpu in hive) for hive in hive_of.values())
     return tuple(dict.fromkeys(hive_of.values())) if are_hives else ()
@@ -201,7 +201,8 @@ class Scenario:
 
     - ``enforcement_place`` is the source location of the key ``enforcement``.
     - ``notes`` describe input that has no effect.
-    - ``attached`` are the resources whose own plugins publish their topology, so steering cannot change it.
+    - ``attached`` are the resources whose vendor plugins publish their topology, so steering cannot change
+      it.
     - ``variables`` is true if containers get the ``NUMAPLACE_GPU_*`` variables.
     - ``states_closest`` is true if the file sets ``preferClosestNUMANodes``.
     - ``kubelet_versions`` is the setting ``steering.kubeletVersions``.

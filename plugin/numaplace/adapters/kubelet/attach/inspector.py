@@ -1,8 +1,9 @@
 """Finds out what has happened to a device plugin since numaplace attached to it.
 
-An ``AttachRecord`` describes the node just before numaplace attached. The inspector compares it with the
-present sockets and with the kubelet's devices. This is the phase INSPECTING of ``core.attaching``, which uses
-the result to decide whether the kubelet must be told that the plugin has exited or restarted.
+To *attach* is to register the plugin's resource a second time, so that the kubelet calls numaplace. An
+``AttachRecord`` describes the node just before numaplace attached. The inspector compares that record with
+the present sockets and with the kubelet's devices. This is the phase INSPECTING of ``core.attaching``, which
+uses the result to decide whether the kubelet must be told that the plugin has exited or restarted.
 """
 
 from __future__ import annotations

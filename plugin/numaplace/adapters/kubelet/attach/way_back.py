@@ -1,8 +1,9 @@
 """Returns a resource to its device plugin when numaplace detaches, on a kubelet before 1.37.
 
-Such a kubelet has two gaps. It does not go back to calling the plugin by itself, and once numaplace has
-attached, it no longer notices when the plugin exits. The *way back* is the sequence of steps that closes both
-gaps. ``core.attaching`` chooses the steps and explains the kubelet's rules, and this module runs them.
+numaplace *attaches* by registering the plugin's resource a second time, so that it gets the kubelet's calls.
+A kubelet before 1.37 then has two gaps: it does not go back to calling the plugin by itself, and it no longer
+notices when the plugin exits. The *way back* is the sequence of steps that closes both gaps.
+``core.attaching`` chooses the steps and explains the kubelet's rules, and this module runs them.
 
 One step reports the plugin's exit to the kubelet. Another step *hands the resource back*, which means that
 numaplace registers the plugin's socket on the plugin's behalf. As long as the kubelet would miss the plugin's

@@ -203,8 +203,9 @@ class FrontRegistration:
         finally:
             await self._server.stop(0)
         if self._register_call is not None:
-            # When a registration fails, the kubelet forgets the resource's current client. That must happen
-            # before any later registration, or the kubelet would forget the later one.
+            # When a registration fails, the kubelet forgets the resource's current client (see
+            # ``attach.registrations``). That must happen before any later registration, or the kubelet would
+            # forget the later one.
             await asyncio.wait({self._register_call}, timeout=_TIMES.handover_seconds)
             await end_tasks([self._register_call])
         if self._is_accepted:

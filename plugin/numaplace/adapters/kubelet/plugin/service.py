@@ -8,9 +8,9 @@ Errors are handled according to their effect in the kubelet (``cm/devicemanager`
   failure, the service calls ``on_error``, and still sends a valid response (``preference.fallback``). The
   only exception is ``PodRefusedError``, with which the handler rejects a pod on purpose.
 - Allocate: an error rejects the pod, and an empty response starts a container without its device. The handler
-  should therefore also respond for devices that have just disappeared, and raise only for unknown ids. Its
-  error reaches the kubelet with its gRPC code. Requests and responses keep fields that numaplace does not
-  know.
+  should therefore also respond for devices that have just disappeared, and raise only for unknown ids. The
+  handler's error reaches the kubelet with its gRPC code. Requests and responses keep fields that numaplace
+  does not know.
 - ListAndWatch: an empty list removes the resource, whereas the end of a stream only marks its devices as
   unhealthy until the next registration. So when numaplace ends a stream, it sends no further message.
 """
@@ -111,8 +111,8 @@ class DevicePluginService:
     """The service of one gRPC server. ``on_streams`` is called with the number of open ListAndWatch streams.
 
     ``in_front`` is given if a vendor plugin stays registered for the same resource (``front``). The service
-    then awaits that function before it sends its options. It sends no device list, because that would replace
-    the plugin's list in the kubelet.
+    then awaits that function before it sends its options. The service also sends no device list, because that
+    would replace the plugin's list in the kubelet.
     """
 
     def __init__(

@@ -14,7 +14,7 @@ ContainerKey = tuple[PodUid, str]
 
 @dataclass(frozen=True, slots=True)
 class CpuState:
-    """The CPU manager's state, as a value; CPU sets are kept as bits.
+    """The CPU manager's state, as a value; CPU sets are bit masks.
 
     ``default_bits`` is the shared pool, which has all CPUs that no container has exclusively. Under
     ``strict-cpu-reservation``, it also lacks the reserved CPUs.

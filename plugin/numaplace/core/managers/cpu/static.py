@@ -33,7 +33,7 @@ UNSATISFIABLE: CpuHints = {CPU: ()}
 
 @dataclass(frozen=True, slots=True)
 class StaticCpuPolicy:
-    """The policy's configuration; make it with ``StaticCpuPolicy.of``. Sets of CPUs are bits.
+    """The policy's configuration; make it with ``StaticCpuPolicy.of``. Sets of CPUs are bit masks.
 
     ``reserved_cores_bits`` are the reserved CPUs and all their siblings.
     """

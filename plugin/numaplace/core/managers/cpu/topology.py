@@ -174,7 +174,7 @@ class CpuTopology:
         return whole
 
     def mask_sizes(self) -> Iterable[MaskSize]:
-        """Return every set of NUMA nodes with CPUs, narrow first, in the kubelet's order.
+        """Return every set of NUMA nodes with CPUs, smallest first, in the kubelet's order.
 
         Their number doubles with each node. By default, the Topology Manager allows at most 8 NUMA nodes.
         """

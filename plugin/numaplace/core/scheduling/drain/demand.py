@@ -42,8 +42,9 @@ def distinct_pods(pods: Sequence[ClusterPod]) -> Iterator[ClusterPod]:
 class Demand:
     """The requirements of the pod for which a node is to be freed.
 
-    ``request`` is the user's request, and ``pod`` a Pending pod that matches it, if any. ``aligned`` has the
-    larger of their amounts for each resource to align. ``request`` and ``aligned`` count whole CPUs.
+    ``request`` is the user's request, and ``pod`` a Pending pod that matches it, if any. For each resource
+    that needs NUMA alignment, ``aligned`` has the larger of those two amounts. ``request`` and ``aligned``
+    count whole CPUs.
     """
 
     def __init__(self, cluster: Cluster, request: Amounts, pod: ClusterPod | None = None) -> None:

@@ -67,7 +67,10 @@ def affinity_limits(
 
 
 def constrains(group: Group, other: Group) -> bool:
-    """Return whether the limits of ``group`` depend on the nodes that the replacements of ``other`` get."""
+    """Return whether the limits of ``group`` depend on the nodes that the replacements of ``other`` get.
+
+    A group is the replicas of one controller that are evicted from a node (``groups``).
+    """
     constraints = group.replica.constraints
     terms = (*constraints.anti_affinity, *(spread.term for spread in constraints.spread))
     return any(term.selects(other.replica) for term in terms)

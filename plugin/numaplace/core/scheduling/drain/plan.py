@@ -2,7 +2,8 @@
 
 The scheduler spreads replicas, so a few of them can keep a large pod off every node. A plan cordons one node
 and evicts replicas that have room elsewhere. ``demand`` decides which nodes suit the large pod, ``groups``
-which pods may be evicted, and ``slots`` whether their replacements are certain to find room.
+which pods may be evicted, and ``slots`` whether their replacements are certain to find room. A *group* is the
+replicas of one controller on one node.
 """
 
 from __future__ import annotations

@@ -4,9 +4,9 @@ It is not enough that some assignment exists. For example, one replica needs 4 G
 node has 4 free GPUs and another has 1. If the small replica comes first, the scheduler gives it the emptier
 node, and the large replica stays Pending.
 
-A *group* is the replicas of one controller on the drained node. A *slot* is aligned room for one replica of a
-group. A *rival* is a replica of another group that may be scheduled earlier. A group is safe if it still has
-a slot for each replica after each rival has taken as many slots as it can.
+A *group* is the replicas of one controller on the drained node. A *slot* is room, with NUMA alignment, for
+one replica of a group. A *rival* is a replica of another group that may be scheduled earlier. A group is safe
+if it still has a slot for each replica after each rival has taken as many slots as it can.
 
 In the example, the large replica has one slot, so it must have no rival. The small replica has five slots, of
 which the large replica takes four. So the plan works if it evicts the large replica first.

@@ -1,4 +1,7 @@
-"""Builds the ``/topology`` response, and counts the pairs of GPU and NIC for ``/metrics``."""
+"""Builds the ``/topology`` response, and counts the pairs of GPU and NIC for ``/metrics``.
+
+A *pair* is a GPU and a NIC of one container that should be close on the PCI bus (``core.model.pairs``).
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ def containers_by_level(state: NodeState, closeness: Closeness) -> Mapping[Level
 
 
 def devices_without_path(state: NodeState) -> Mapping[ResourceName, int]:
-    """Return how many devices of each served resource cannot be located, and so form no pairs."""
+    """Return how many devices of each served resource have no PCI path, and so form no pairs."""
     return {
         name: len(devices.keys() - (state.located[name].sites.keys() if name in state.located else ()))
         for name, devices in state.devices.items()

@@ -2,6 +2,9 @@
 
 It does not matter whether a plugin registers with numaplace or with the kubelet, because the PCI functions
 are found from the device ids.
+
+The *kind* says whether the devices are GPUs, NICs or neither. A *PCI path* is the chain of bridges that leads
+to a device. ``core.model.located`` describes the resulting *classification* of a resource.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
 """Adds the ``NUMAPLACE_GPU_*`` variables to Allocate's responses, and completes them through NRI.
 
-The kubelet calls Allocate for a container's resources in random order. If several responses have a variable,
-a random one wins at each start of the container (``deviceRunContainerOptions``). So a later response cannot
-correct an earlier one, and a response has only final values: the GPUs' variables once all GPUs are known, and
-the NICs' variables once all NICs are known too.
+The variables tell a container the CPUs and NICs of each of its GPUs (``core.variables``).
+
+The kubelet calls Allocate for a container's resources in random order. If several responses have the same
+variable, a random response wins at each start of the container (``deviceRunContainerOptions``). So a later
+response cannot correct an earlier one, and a response has only final values: the GPUs' variables once all
+GPUs are known, and the NICs' variables once all NICs are known too.
 
 For example, a container requests GPUs and VFs. If the GPUs are allocated first, their response has the GPUs'
 variables, and the response for the VFs has all variables. If the VFs are allocated first, their response has
@@ -50,7 +52,8 @@ _OMITTED = "a container may lack NUMAPLACE_GPU_* variables"
 Found = dict[str, str]
 """The variables that are certain so far.
 
-A search adds to this dictionary in place, so that the variables found so far survive if the search fails.
+A *search*, which computes one container's variables, adds to this dictionary in place, so that the variables
+found so far survive if the search fails.
 """
 
 
@@ -101,8 +104,8 @@ class VariablesFeature(Feature):
             found = await self._search(call)
         for response in allocated.container_responses:
             envs = response.envs
-            # If any plugin sets one of these variables, numaplace never sets it. A value in another
-            # resource's response would compete with the plugin's.
+            # If any plugin sets one of these variables, numaplace never sets that variable. A value in
+            # another resource's response would compete with the plugin's.
             self._set_by_plugins.update(NAMES.intersection(envs))
             for name in found.keys() - self._set_by_plugins:
                 envs[name] = found[name]
@@ -126,7 +129,8 @@ class VariablesFeature(Feature):
         limit = asyncio.timeout(limit_seconds)
         await self._guarded(self._at_creation(found, pod, container), limit, pod="/".join(key))
         if IDS in present and present[IDS] != found.get(IDS):
-            # The container's variables describe other GPUs, so further ones would not match their entries.
+            # The container's variables describe other GPUs, so further variables would not match their
+            # entries.
             return {}
         return {variable: value for variable, value in found.items() if variable not in present}
 
@@ -230,7 +234,7 @@ class VariablesFeature(Feature):
         return gpus
 
     async def _devices_of(self, recipient: Recipient) -> Held:
-        """Return the ids of the container's allocated and claimed devices, by resource.
+        """Return the ids of the container's devices from device plugins and from DRA, by resource.
 
         A requested GPU or NIC resource that is not allocated yet has an empty set.
         """

@@ -55,9 +55,9 @@ class Hardware:
         """Whether the host had any RDMA device when GPUs were last read."""
 
     async def find_switch_ports(self) -> None:
-        """Read the NICs' Vital Product Data, which identifies the ports that only manage switches.
+        """Read the NICs' Vital Product Data, which identifies the ports that only manage NVSwitches.
 
-        This runs before the first pod arrives, because it can take longer than Allocate may.
+        This runs before the first pod arrives, because it can take longer than the time limit of Allocate.
         """
         await in_thread(self._switch_ports.read_ahead, name="switch-ports")
 
@@ -85,7 +85,7 @@ class Hardware:
         return found
 
     async def nics(self, held: Held) -> list[Network]:
-        """Return the NICs, grouped by network.
+        """Return the NICs, grouped by network (``core.variables.networks``).
 
         Raises ``OmittedError`` if any NIC cannot be located, because that NIC might be the nearest to a GPU.
         For a resource of the RDMA shared device plugin, the ids may be empty.
@@ -109,7 +109,7 @@ class Hardware:
         wanted = {*ids, *(others if len(others) <= MAX_READ_AHEAD else ())}
         stated, located = self._stated(resource, wanted, DeviceKind.GPU), self.located(resource)
         if located.plugin and located.plugin.has_iommu_group_ids:
-            # These ids are numbers of IOMMU groups. Only the resource's classification maps them to GPUs.
+            # These ids are numbers of IOMMU groups. Only ``located`` maps them to the GPUs' PCI addresses.
             stated = [
                 replace(gpu, address=located.port_of.get(DeviceId(gpu.id), gpu.address)) for gpu in stated
             ]
@@ -134,7 +134,7 @@ class Hardware:
         return await request_rdma_devices(resource, directory) if self.can_request(resource) else []
 
     def _stated(self, resource: ResourceName, ids: Collection[DeviceId], kind: DeviceKind) -> list[Function]:
-        """Return the devices as their source, their DRA driver or the kubelet describes them."""
+        """Return the devices as numaplace's scan, their plugin, their DRA driver or the kubelet has them."""
         state = self._services.state.now
         records = state.devices.get(resource) or state.claims.devices.get(resource)
         if records is None:

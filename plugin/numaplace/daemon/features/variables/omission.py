@@ -1,4 +1,4 @@
-"""The error that ends the search for a container's variables."""
+"""The error that ends the computation of a container's ``NUMAPLACE_GPU_*`` variables."""
 
 from __future__ import annotations
 

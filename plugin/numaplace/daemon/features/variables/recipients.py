@@ -1,7 +1,7 @@
 """Finds the container of an Allocate call.
 
-This module reads the PodResources List, the pods' specs and the kubelet's checkpoint, and
-``core.variables.recipient`` evaluates them.
+This module reads the *List* (the kubelet's PodResources response with all pods), the pods' specs and the
+kubelet's checkpoint, and ``core.variables.recipient`` evaluates them.
 """
 
 from __future__ import annotations

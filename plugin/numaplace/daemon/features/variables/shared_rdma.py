@@ -3,8 +3,8 @@
 That plugin's device ids are just the numbers from 0, and each id gives a container all NICs of the resource.
 Only the plugin's response to Allocate names these NICs, and the kubelet may make that call after the call for
 the GPUs. The plugin's Allocate keeps no state and ignores the ids (``resourceServer.Allocate``), so numaplace
-calls it itself, without any id. That call is harmless: a response for no device cannot reserve anything for a
-container.
+makes that call itself, without any id. That call is harmless: a response for no device cannot reserve
+anything for a container.
 """
 
 from __future__ import annotations

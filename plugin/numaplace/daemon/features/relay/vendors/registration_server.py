@@ -1,9 +1,9 @@
 """Implements the kubelet's Registration service, so that vendor plugins can register with numaplace.
 
 A plugin whose registration is rejected may exit, give up permanently, or retry thousands of times a minute.
-So only malformed requests are rejected, and the response is immediate. The relay decides afterwards whether
-it can use the plugin. In other respects this follows the kubelet's
-``cm/devicemanager/plugin/v1beta1/server.go``.
+So only malformed requests are rejected, and the response is immediate. The *relay*
+(``daemon.features.relay``) decides afterwards whether it can use the plugin. In other respects this follows
+the kubelet's ``cm/devicemanager/plugin/v1beta1/server.go``.
 """
 
 from __future__ import annotations
@@ -114,7 +114,7 @@ class RegistrationServer:
             self._directories.unfollow(self._directory, self._on_change)
 
     async def _serve(self) -> None:
-        """Replace any existing socket, and serve until the new one is itself removed or replaced."""
+        """Replace any existing socket, and serve until the new socket is itself removed or replaced."""
         path = self._directory / KUBELET_SOCKET
         # Plugins dial as soon as they see the socket. So it listens under a temporary name first.
         bound = _temporary_socket(self._directory)
