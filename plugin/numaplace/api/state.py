@@ -115,8 +115,9 @@ class DeviceGroup(Record, frozen=True):
     - ``kind`` is ``other`` unless the kind is certain. A guess from the resource's name is not published.
     - ``positions`` counts the devices at each *position*. A position is a PCI path in which numbers replace
       the addresses (see ``_positions_of``).
-    - ``unit`` says which hardware one device stands for, such as a whole card or a share of one.
-    - ``hives`` has, for each position of an AMD GPU, a number that identifies its XGMI hive.
+    - ``unit`` says which hardware one device stands for, such as a whole card or a time slice.
+    - ``hives`` has, for each position of an AMD GPU, a number that identifies its XGMI hive, a group of
+      directly linked GPUs.
 
     Older daemons omit ``allocated``, ``positions`` and ``unit``.
     """

@@ -21,7 +21,7 @@ class PciDevices(Record, frozen=True):
 
 
 class DevicePair(Record, frozen=True):
-    """A GPU and a NIC, and the PCIe level between them."""
+    """A GPU and a NIC, and their PCIe distance as ``nvidia-smi topo -m`` names it, such as ``PIX``."""
 
     ids: tuple[str, str]
     level: str

@@ -6,9 +6,9 @@ devices' topology in such a way that the kubelet aligns this pod on the chosen N
 
 A pod is *split* if its resources come from more NUMA nodes than necessary.
 
-The response has status 200 for every verdict. Other statuses: 400 for a malformed request, 403 for a client
-that is not the gate, 404 if the endpoint is off, 413 above ``MAX_REQUEST_BYTES``. The gate allows the binding
-in all of these cases. If the connection drops before the response, the daemon ends the turn.
+The response has status 200 for every ``Verdict``. Other statuses: 400 for a malformed request, 403 for a
+client that is not the gate, 404 if the endpoint is off, 413 above ``MAX_REQUEST_BYTES``. The gate allows the
+binding in all of these cases. If the connection drops before the response, the daemon ends the turn.
 """
 
 from __future__ import annotations

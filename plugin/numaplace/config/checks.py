@@ -29,7 +29,7 @@ from numaplace.config.yamlfile.files import read_regular
 from numaplace.core.model.names import CPU, HUGEPAGES_PREFIX, MARKER, MEMORY, Strategy
 
 HOST_SOURCES = ("sriov", "gpu", "declared")
-"""The device sources for which numaplace scans the host itself."""
+"""The keys of a ``resources`` entry with which numaplace finds the devices on the host itself."""
 SOURCES = (*HOST_SOURCES, "relay")
 NO_RESOURCES = "resources: none are configured, so no devices are served"
 _USUAL_NUMA_NODES = 8

@@ -72,7 +72,7 @@ class NumaFrom(StrEnum):
 
 
 class SteeringMode(StrEnum):
-    """Whether numaplace withholds devices' topology to steer the kubelet's Topology Manager.
+    """Whether numaplace *steers* the Topology Manager, by publishing some devices without their NUMA nodes.
 
     With ``auto``, numaplace steers only where steering can do no harm. With ``always``, it also steers if
     pods request different amounts. See docs/steering.md.
@@ -218,7 +218,11 @@ class ResourceConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RelayDirectoryConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Where vendors' plugins register with numaplace, and which resources it accepts or attaches to."""
+    """Where vendors' plugins register with numaplace, and which resources it accepts or attaches to.
+
+    To *attach* is to register as a newer endpoint of a resource that a plugin already serves to the kubelet
+    (``daemon.features.relay``).
+    """
 
     directory: Annotated[
         Path,

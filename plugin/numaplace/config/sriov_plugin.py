@@ -83,8 +83,8 @@ def resource_list_of(top: Section, *, key: str = "") -> Section:
     """Return the mapping that has ``resourceList``.
 
     The mapping may be the file itself, or the text under ``key`` in a ConfigMap. The ConfigMap may be an item
-    of a List. Any other Kubernetes object is searched for the mapping. For example, NVIDIA's NicClusterPolicy
-    has it in the text of ``spec.sriovDevicePlugin.config``.
+    of a Kubernetes List object. Any other Kubernetes object is searched for the mapping. For example,
+    NVIDIA's NicClusterPolicy has it in the text of ``spec.sriovDevicePlugin.config``.
 
     Raises ``ConfigError`` if the file has no such mapping, or several that differ.
     """
@@ -186,7 +186,7 @@ def _lists_in(section: Section, path: str = "") -> Iterator[_Found]:
 def _configuration_key(data: Section, key: str) -> str:
     """Return the key of the configuration in a ConfigMap's data.
 
-    Empty lists are skipped, because the operator writes one for each node without resources.
+    Empty lists are skipped, because the operator writes an empty list for each node without resources.
     """
     texts = {name: node.text for name, node in data.entries.items() if isinstance(node, Scalar)}
     if not key:

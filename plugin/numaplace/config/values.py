@@ -17,7 +17,10 @@ from numaplace.core.model.vendors import redirections
 from numaplace.util.errors import Problems
 
 GATE_ACCOUNT = "numaplace/numaplace-gate"
-"""The gate's service account if the chart is installed as documented. Only Helm knows the real name."""
+"""The service account of the binding gate (docs/gate.md) in the documented installation.
+
+Only Helm knows the real name.
+"""
 
 VENDORS = {name: redirection.accept for name, redirection in redirections().items()}
 """The resources that each name in ``relay.vendors`` stands for."""

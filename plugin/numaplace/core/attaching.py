@@ -53,7 +53,7 @@ for the next visit.
 
 
 class Phase(Enum):
-    """Each phase is one step that the adapter performs, and that ends with an ``Outcome``.
+    """Each phase is one step that the caller of ``advance`` performs, and that ends with an ``Outcome``.
 
     A plugin is *steady* when its socket has been unchanged, or missing, for longer than a quick restart
     takes.
@@ -266,8 +266,8 @@ def _after_inspection(state: State, found: Inspection) -> Phase:
     if not state.uses_link:
         return _for_record_without_link(found)
     remedy = _remedy(state, found)
-    # Both remedies register with the kubelet. That could race with the registration of a restarting plugin,
-    # and disconnect it or add a stream.
+    # Reporting an exit and handing back both register with the kubelet. That could race with the registration
+    # of a restarting plugin, and disconnect it or add a stream.
     may_be_restarting = found.plugin is not Plugin.SAME and not found.is_steady
     if remedy in (Phase.REPORTING_EXIT, Phase.HANDING_BACK) and may_be_restarting:
         return Phase.WAITING
@@ -282,7 +282,7 @@ def _remedy(state: State, found: Inspection) -> Phase:
     if found.plugin is Plugin.GONE or is_disconnected:
         return Phase.FORGETTING if found.devices is Devices.NONE else Phase.REPORTING_EXIT
     # A restarted plugin has registered itself, which made it the current client. That no longer holds if a
-    # failed remedy has cleared the current client since.
+    # failed exit report or hand-back has cleared the current client since.
     if found.has_started_since_visit and found.devices is not Devices.NONE and not state.failures:
         return Phase.FORGETTING if found.is_steady else Phase.WAITING
     # If the plugin has not restarted, device ids that the record lacks come from a second plugin that has

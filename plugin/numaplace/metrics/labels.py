@@ -1,6 +1,8 @@
 """The fixed sets of label values.
 
 The value of any other label is a resource name, a NUMA node, or a name that numaplace's code defines.
+
+docs/metrics.md describes the metrics. ``core.steering`` defines *steering*, the *gate* and a *turn*.
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ class VendorRegistrationResult(StrEnum):
 
     ACCEPTED = "accepted"
     PARKED = "parked"
-    """It is acknowledged but not used: another plugin serves the resource, or the resource is not relayed."""
+    """It is acknowledged but not used: another plugin serves the resource, or the resource is not allowed."""
     REFUSED = "refused"
     """It was malformed."""
 
@@ -155,7 +157,7 @@ Any other code counts as ``OTHER``, so that the label's values are bounded.
 
 
 class TurnOutcome(StrEnum):
-    """The result of the binding gate's ``POST /turn``: a verdict, or why there is none."""
+    """The result of the binding gate's ``POST /turn``: an ``api.turn.Verdict``, or why there is none."""
 
     STEERED = "steered"
     ALLOW = "allow"

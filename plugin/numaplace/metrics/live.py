@@ -1,4 +1,4 @@
-"""Metrics that are read from the newest snapshot when they are scraped.
+"""Metrics that are read from the newest snapshot of the node's allocations when they are scraped.
 
 Passing them a new snapshot is one assignment, so they add no time to an admission. The series of a resource
 disappear as soon as a snapshot no longer has that resource.

@@ -276,7 +276,7 @@ class Metrics:
         *,
         is_bus_flat: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Take the newest snapshot and the devices' positions; they are read when scraped.
+        """Store the newest snapshot of the allocations, and the devices' PCI positions, for scrapes.
 
         ``is_bus_flat`` is called in the scrape's thread, so it may read files.
         """

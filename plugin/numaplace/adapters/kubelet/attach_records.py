@@ -1,8 +1,9 @@
 """The records of the plugins whose exit a kubelet before 1.37 would miss (see ``core.attaching``).
 
-The daemon writes a record before it attaches to a plugin, and holds a lock on the file until it has detached.
-A record without a lock is *abandoned*. Records are not synced to the disk, because they mean nothing after a
-restart of the kubelet.
+To *attach* is to register as a newer endpoint of a resource that a plugin already serves. The daemon writes a
+record before it attaches to a plugin, and holds a lock on the file until it has detached. A record without a
+lock is *abandoned*. Records are not synced to the disk, because they mean nothing after a restart of the
+kubelet.
 
 When it stops watching a plugin, numaplace may *hand the resource back*: it registers the plugin's socket on
 the plugin's behalf. The kubelet then opens a second ListAndWatch stream to the plugin, which is called a
@@ -64,7 +65,7 @@ class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
     uses_link: bool = False
     """Whether the release that wrote the record attaches through a symbolic link. 0.6.0 did not."""
     pod_resources: str = "../pod-resources/kubelet.sock"
-    """The kubelet's PodResources socket, for the watchdog, which reads no configuration."""
+    """The kubelet's PodResources socket, for ``daemon.watchdog``, which reads no configuration."""
 
     def plugin_socket(self, directory: Path) -> Path:
         return Path(os.path.normpath(directory / self.socket))

@@ -1,6 +1,8 @@
 """Identifies the device plugins of a node by their sockets, without calling them.
 
 A resource's name does not identify its plugin: ``nvidia.com/rdma-vf`` is usually served by the SR-IOV plugin.
+
+To *attach* to a plugin is to register as a newer endpoint of its resource (``core.attaching``).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The kubelet versions with which steering was tested, and the parsing of versions.
+"""The kubelet versions with which steering (``core.steering``) was tested, and the parsing of versions.
 
 ``make e2e-kubelets`` runs each version in ``TESTED``, and ``e2e/kubelet/get.sh`` parses that line.
 """

@@ -100,7 +100,7 @@ class StatusError(Exception):
 
 
 class Server:
-    """Responds to the peer's calls. Each runs ``handle`` in a task that ``spawn`` creates."""
+    """Responds to the peer's calls. Each call runs ``handle`` in a task that ``spawn`` creates."""
 
     def __init__(
         self,

@@ -46,8 +46,8 @@ class Runtime:
 class Pod:
     """A pod's sandbox. If the kubelet created it, ``cgroup_parent`` shows the pod's QoS class.
 
-    ``cpu_shares`` are those of the whole pod when the sandbox was created, or 0 if the runtime does not
-    report them.
+    ``cpu_shares`` are the CPU shares of the whole pod when the sandbox was created, or 0 if the runtime does
+    not report them.
     """
 
     id: str

@@ -1,4 +1,8 @@
-"""Renders ``numaplace simulate --compare``: the same pods under several settings, side by side."""
+"""Renders ``numaplace simulate --compare``: the same pods under several settings, side by side.
+
+``simulate.simulator.comparison`` defines the settings, and runs them. A *split* container uses more NUMA
+nodes than it needs (``core.state.misaligned``).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Renders the runs of ``numaplace demo`` as a drawing, tables or JSON."""
+"""Renders the runs of ``numaplace demo`` as a drawing, tables or JSON.
+
+A *goal* is the chart's name for a strategy: ``pack`` or ``spread``. A *split* pod has devices on several NUMA
+nodes.
+"""
 
 from __future__ import annotations
 

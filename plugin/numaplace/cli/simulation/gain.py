@@ -1,6 +1,8 @@
 """The summary of ``simulate --from-topology --compare``: the effect of a goal on this machine.
 
 The *goal* is the chart's value ``goal``, which is ``pack`` or ``spread``.
+
+A *split* container uses more NUMA nodes than it needs (``core.state.misaligned``).
 """
 
 from __future__ import annotations

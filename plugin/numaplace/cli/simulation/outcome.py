@@ -1,4 +1,8 @@
-"""Renders the results of a simulated run as tables."""
+"""Renders the results of a simulated run as tables.
+
+To *steer* is to publish some devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
+(``core.steering``).
+"""
 
 from __future__ import annotations
 
@@ -142,7 +146,7 @@ def _steered(steered: Steered, container: ContainerResult) -> str:
 
 
 def _by_plugin(container: ContainerResult) -> str:
-    """Return why the plugin chose the devices; empty where the Topology Manager left no choice."""
+    """Return why numaplace chose the devices; empty where the Topology Manager left no choice."""
     return "\n".join(
         f"{resource}: {why(one)}" if len(container.placements) > 1 else why(one)
         for resource, one in container.placements.items()

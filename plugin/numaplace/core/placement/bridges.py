@@ -41,8 +41,9 @@ BridgeSearch = Generator[PreferredCall, Sequence[DeviceId], list[Ids]]
 def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids) -> list[Gpus]:
     """Return the groups of healthy GPUs for ``learn_bridges``, except groups whose GPUs are all ``known``.
 
-    Bridges matter only if pods may be packed, and NVIDIA's plugin chooses the GPUs. A bridge can join NUMA
-    nodes, so all GPUs form one group. If that is too large for the plugin, each NUMA node is a group.
+    Bridges matter only if the strategy may be ``most-allocated``, and NVIDIA's plugin chooses the GPUs. A
+    bridge can join NUMA nodes, so all GPUs form one group. If that group is too large for the plugin, each
+    NUMA node is a group.
     """
     settings, index = resource.settings, resource.index
     may_pack = settings.strategy is Strategy.MOST_ALLOCATED or PodOverride.STRATEGY in settings.pod_overrides

@@ -91,4 +91,4 @@ class DeviceRequest:
     free_cpus: Mapping[int, int] = field(default_factory=dict)
     """The free CPUs by NUMA node, if numaplace will assign exclusive CPUs beside the devices through NRI."""
     fitting: Fitting | None = None
-    """The result of ``fitting_masks`` for this request, if the caller has already computed it."""
+    """The result of ``candidates.fitting_masks`` for this request, if the caller has already computed it."""

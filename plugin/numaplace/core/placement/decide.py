@@ -136,8 +136,8 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
 def _resource_to_plan(leading: DeviceRequest, node: NodeFacts, follower: Resource) -> Resource:
     """Return the devices and settings with which to plan a predicted request for leading devices.
 
-    The follower's settings apply if numaplace does not serve the leading resource, or if the request is only
-    a guess.
+    The ``follower`` is the resource whose devices will follow them. Its settings apply if numaplace does not
+    serve the leading resource, or if the request is only a guess because the pod's spec is unknown.
     """
     served = node.resources.get(leading.resource)
     if served is None:

@@ -1,7 +1,9 @@
 """Finds a container's best leading devices on each candidate set of NUMA nodes.
 
 The *leading* devices, usually GPUs, are those that the container's NICs and CPUs follow. The best ones have
-the best match with NICs (``matching``). Among those, the best have free CPUs nearby.
+the best match with NICs (``matching``). Among those, the best have free CPUs nearby. A *mask* is a set of
+NUMA nodes, with one bit for each. A *port* is a group of devices with one link, such as the time slices of a
+GPU.
 """
 
 from __future__ import annotations

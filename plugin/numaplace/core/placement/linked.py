@@ -6,8 +6,8 @@ the fewest free devices. For example, two switches have the GPUs ``a b`` and ``c
 request for one GPU gets ``d``, and a request for two gets ``a b``. The slices of a card are packed in the
 same way.
 
-NVLink bridges and AMD's XGMI hives link GPUs outside the PCI tree. Where they are known, they are the
-narrowest areas.
+NVLink bridges and AMD's XGMI hives are groups of GPUs with direct links outside the PCI tree. Where they are
+known, they are the narrowest areas.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from numaplace.core.model.pci import Level
 _Area = tuple[int, str | Port | Ids]
 """An area's depth, from 0 for the narrowest, and its name.
 
-An unknown area is named after the device's port.
+An unknown area is named after the device's ``Port``, the group of devices with which it shares a link.
 """
 _Position = tuple[_Area, ...]
 """All areas of a device. The devices of one position are interchangeable."""
@@ -74,7 +74,7 @@ class LinkedGpus:
                 self._allocated_areas.update(areas)
 
     def ranks(self, pool: Iterable[DeviceId], need: int) -> dict[DeviceId, _Rank]:
-        """Return the rank of each device of the pool, for a container that needs ``need`` more devices."""
+        """Return the rank of each device in ``pool``, for a container that needs ``need`` more devices."""
         candidates = frozenset(pool)
         ranks: dict[DeviceId, _Rank] = {}
         for areas, ids in self._positions:
@@ -83,7 +83,7 @@ class LinkedGpus:
         return ranks
 
     def take(self, pool: Sequence[DeviceId], need: int) -> list[DeviceId]:
-        """Take ``need`` devices of the pool, whose order breaks ties."""
+        """Take ``need`` devices from ``pool``, whose order breaks ties."""
         position_of = {one: areas for areas, ids in self._positions for one in ids}
         waiting: dict[_Position, list[DeviceId]] = {}
         for device in pool:

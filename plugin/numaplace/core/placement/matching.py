@@ -5,7 +5,7 @@ together. Trying all sets would take too long for an admission. This module uses
 
 - An *area* is a node of the tree. From the widest to the narrowest, the areas are: groups of near NUMA nodes,
   NUMA node, host bridge, root port, switch, card. An area with 2 chosen GPUs and 3 chosen NICs has 2 *pairs*.
-- A *port* is a group of devices with one link: the VFs of a PF, or the shares of a GPU.
+- A *port* is a group of devices with one link: the VFs of a PF, or the time slices or partitions of a GPU.
 - A *network* is a set of NIC ports from which the container gets some devices, usually one resource.
 - The *worth* of a choice is one integer with a digit for each criterion in ``_CRITERIA``, the most important
   first. So worths can be added, and they compare in the order of preference.
@@ -163,9 +163,9 @@ def best_followers(
 ) -> list[Port]:
     """Return the port of each needed device, the best first. A port may appear several times.
 
-    Among equally near ports, one below a root port of ``without_nic`` wins. Further ties go to the port that
-    other containers use least, then to the port of which this container has the fewest devices, and then to
-    the earlier port.
+    ``without_nic`` names the root ports whose leaders have no NIC yet. Among equally near ports, a port below
+    such a root port wins. Further ties go to the port that other containers use least, then to the port of
+    which this container has the fewest devices, and then to the earlier port.
     """
     size = sum(leader.allocated for leader in leaders)
     (gains,) = Matcher(topology, [network], size=size, without_nic=without_nic).best_way(leaders).gains

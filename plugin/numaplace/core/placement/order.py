@@ -26,8 +26,8 @@ def preference_order(
     """Return the must-include ids, and then all available ids, the preferred ones first.
 
     The placement's devices come first, then the devices that are equally good, and then the others, sorted by
-    how good their NUMA node is. Shares of cards are sorted by ``_spread`` instead, and this order only
-    decides between equally busy cards.
+    how good their NUMA node is. Shares of cards, such as time slices, are sorted by ``_spread`` instead, and
+    the order above only decides between equally busy cards.
     """
     rank = {node: position for position, node in enumerate(_nodes_by_preference(placement))}
     by_mask = {
@@ -45,7 +45,7 @@ def preference_order(
 
 
 def _nodes_by_preference(placement: Placement) -> Collection[int]:
-    """Return the NUMA nodes of the placement's candidates: the chosen ones first, then by the strategy."""
+    """Return the NUMA nodes that the placement compared: the chosen ones first, then by the strategy."""
     choice = placement.choice
     sign = -1 if placement.strategy is Strategy.MOST_ALLOCATED else 1
     candidates = sorted(

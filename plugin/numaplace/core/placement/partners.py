@@ -2,7 +2,9 @@
 
 *Partners* are resources whose devices should be near each other, usually GPUs and NICs. The GPUs are the
 *leaders*, and the NICs are their *followers*. For a container that requests both, the GPUs have the role
-``Leads`` and the NICs ``Follows``. If it requests only one of the two, the role is ``Spares``.
+``Leads`` and the NICs ``Follows``. If it requests only one of the two, the role is ``Spares``. A *port* is a
+group of devices with one link, such as the VFs of a PF. A device is *pending* if the container requests it
+and does not have it yet.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@ The NUMA nodes are used one after another. Within each NUMA node, the last crite
 beside it is left to later pods. After that, linked GPUs are kept together, and few groups are used. Finally,
 the device that has been free for the longest time is taken.
 
-A *group* is a PF with its VFs, or a GPU with its partitions. A *pool* is a set of available devices. The
-*partners* of GPUs are NICs, and the other way round.
+A *group* is a PF with its VFs, or a GPU with its partitions. A *port* is a group of devices with one link. A
+*pool* is a set of available devices. The *partners* of GPUs are NICs, and the other way round.
 """
 
 from __future__ import annotations

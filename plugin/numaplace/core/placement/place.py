@@ -9,7 +9,8 @@ others. The next step depends on the devices' role (``partners``):
 - *Followers*, usually NICs, are matched with their leaders on any NUMA node. The chosen NUMA nodes only break
   their ties.
 
-A *bridge* is a set of GPUs that NVLink connects directly.
+A *bridge* is a set of GPUs that NVLink connects directly. A *port* is a group of devices with one link, such
+as the VFs of a PF. The *snapshot* is the node's allocation state (``core.state.snapshot``).
 """
 
 from __future__ import annotations
@@ -88,7 +89,8 @@ def place(request: DeviceRequest, context: PlacementContext) -> Placement:
     placement = placer(sets={}).best()
     located, groups = context.located, context.located.direct_links
     # If the vendor plugin would overrule these GPUs, choose again among the best-linked sets. Bridges that
-    # form no tier of links are skipped: they are only NUMA nodes that were mistaken for bridges.
+    # form no tier in ``core.model.links`` are skipped: they are only NUMA nodes that were mistaken for
+    # bridges.
     if context.links_first and groups and (located.hives or located.links.tiers):
         if request.strict_mask:
             aligned = (one for one in available if index.mask.get(one, 0) & request.strict_mask)
@@ -162,8 +164,9 @@ class _Placer:
         extra_criteria: dict[Criterion, tuple[Near, Measure]] = {}
         requester = request.requester
         if role.required:
-            # The worth of the match covers all criteria from GPUDIRECT_REACH to SAME_SWITCH. It accounts for
-            # the followers on any NUMA node, so they are left out of the container's other needs.
+            # The worth of the match (``matching``) covers all criteria from GPUDIRECT_REACH to SAME_SWITCH.
+            # It accounts for the followers on any NUMA node, so they are left out of the container's other
+            # needs.
             extra_criteria[Criterion.GPUDIRECT_REACH] = (
                 purpose,
                 lambda mask: (is_subset(mask, request.strict_mask), search.worth(mask)),

@@ -67,7 +67,7 @@ class MaskReasons:
     """The needs of the container that ruled out some candidates, before their scores were compared."""
 
     allocated_mask: int = 0
-    """The NUMA nodes of the container's earlier devices. It is set even if it ruled out no candidate."""
+    """The NUMA nodes of the container's earlier devices. It is set even if no candidate was ruled out."""
     lacking: Amounts = field(default_factory=dict)
     """The resources that the container still needs, with their amounts, if some candidates lack them."""
     is_guess: bool = False
@@ -119,7 +119,8 @@ class Placement:
     moved_to: int | None = None
     """The devices' NUMA nodes, if they are outside ``choice.mask``.
 
-    That happens if the vendor plugin chose other devices, or if shares were taken from less busy cards.
+    That happens if the vendor plugin chose other devices, or if shares of cards, such as time slices, were
+    taken from less busy cards.
     """
 
     @property

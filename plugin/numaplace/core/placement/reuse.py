@@ -51,8 +51,9 @@ def with_reused(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
         if needed and needed == len(ids):
             request = with_allocated(request, name, tuple(ids), node)
         elif needed:
-            # The container reuses only some of them, or needs more, so the resource stays pending. Only the
-            # NUMA nodes are noted here, and ``predicted_offer`` treats the devices as must-include.
+            # The container reuses only some of them, or needs more, so the resource stays among its
+            # unallocated (``pending``) requests. Only the NUMA nodes are noted here, and ``predicted_offer``
+            # treats the devices as must-include.
             mask = union_of(node.masks(name).get(device, 0) for device in ids)
             mask |= request.requester.allocated_mask
             request = replace(request, requester=replace(request.requester, allocated_mask=mask))

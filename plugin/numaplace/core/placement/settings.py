@@ -1,4 +1,8 @@
-"""The settings that decide where a pod is placed. The daemon, NRI, steering and the simulator share them."""
+"""The settings that decide where a pod is placed. The daemon, NRI, steering and the simulator share them.
+
+To *steer* is to publish some devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
+(``core.steering``).
+"""
 
 from __future__ import annotations
 
@@ -66,10 +70,10 @@ class PlacementSettings:
     cpu_options: Mapping[str, str] = field(default_factory=dict)
     shared_min: int | None = None
 
-    # The following fields are for steering, which withholds the topology of devices so that the kubelet
-    # chooses another NUMA node. With ``trusted``, only the declared ``requests`` are expected to arrive. With
-    # ``always``, pods of mixed sizes are steered too, although a steered pod may then take the room that a
-    # later pod needs. If a decision needs more than ``max_predictions`` predictions, it withholds nothing.
+    # The following fields are for steering. With ``trusted``, only the declared ``requests`` are expected to
+    # arrive. With ``always``, pods of mixed sizes are steered too, although a steered pod may then take the
+    # room that a later pod needs. If a decision needs more than ``max_predictions`` predictions of the
+    # kubelet's choice, all devices keep their NUMA nodes.
     requests: tuple[Request, ...] = ()
     trusted: bool = False
     headroom: Headroom = field(default_factory=Headroom)

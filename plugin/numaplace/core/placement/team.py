@@ -18,7 +18,7 @@ from numaplace.core.placement.call import DeviceRequest, NodeFacts
 
 
 def with_team(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
-    """Add the allocated and pending devices of the team's other containers to those of the requester."""
+    """Count the devices that the team's other containers have or still need as this container's own."""
     requester = request.requester
     if requester.pod is None or requester.container is None:
         return request
@@ -37,8 +37,9 @@ def _team_of(
 ) -> list[tuple[Container, ResourceName]]:
     """Return the other containers of a container's team, once for each of their paired resources.
 
-    A sidecar or app container belongs to the team if it requests a resource without its partner, while
-    another one requests only that partner. The result is empty if ``container`` is not in the team.
+    A sidecar or app container belongs to the team if it requests a resource without that resource's
+    *partner*, such as GPUs without NICs, while another container requests only the partner. The result is
+    empty if ``container`` is not in the team.
     """
     if len(pod.in_order) == 1:
         return []

@@ -30,10 +30,11 @@ def keep_together(
 ) -> tuple[Sequence[int], MaskReasons]:
     """Return the masks that are best by each ``Criterion`` in turn, and the reasons why the others lost.
 
-    Pending resources that the snapshot does not know are ignored.
+    The container's unallocated requests (``requester.pending``) count only for resources that the snapshot of
+    the node's allocations knows.
 
     Under the Topology Manager policy ``none``, the kubelet takes CPUs and memory without regard to the
-    devices. So they can only end up beside the devices if enough of them are free there.
+    devices. So CPUs and memory can only end up beside the devices if enough of both are free there.
     docs/internals/results.md has the effect of this preference.
     """
     allocated_mask, cpu_mask = requester.allocated_mask, requester.cpu_mask

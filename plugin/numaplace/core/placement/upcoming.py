@@ -1,7 +1,8 @@
 """Predicts the kubelet's GetPreferredAllocation calls for a container's other resources.
 
 The kubelet makes these calls in random order, so the call for a NIC can come before the call for the GPU that
-it should follow. With the predicted request, ``decide`` chooses such a *leader* first.
+it should follow. With the predicted request, ``decide`` chooses such a *leader* first. A resource is
+*pending* if the container requests it and has not got it yet.
 """
 
 from __future__ import annotations

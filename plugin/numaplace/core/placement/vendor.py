@@ -45,7 +45,7 @@ def vendor_first(
     lossless = sharing.unlinked or (call.size == 1 and sharing.whole)
     if not lossless and sharing.whole and _is_as_linked(placement.ids, chosen.ids, hives=hives, index=index):
         # Offer only numaplace's own GPUs. Among equally good ones, the plugin would take the lowest PCI
-        # addresses, which may break up an idle hive.
+        # addresses, which may break up an idle group of linked GPUs.
         lossless, placement = True, replace(placement, equally_good=NO_IDS)
     if chosen.by_vendor and lossless and not _is_as_good(chosen.ids, placement):
         # If the plugin insists on its first choice, such as a card that its scheduler has reserved, it

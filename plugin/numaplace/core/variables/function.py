@@ -1,4 +1,4 @@
-"""A GPU or NIC as the variables describe it."""
+"""A GPU or NIC as the ``NUMAPLACE_GPU_*`` variables describe it (docs/variables.md)."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ class Function:
       path share a port.
     - ``has_rdma`` can be true without ``rdma_names``, because a pod's network namespace can hide the names.
     - ``has_real_root_port`` is false on the flat PCI bus of a virtual machine.
-    - ``unit`` says whether the device is a whole GPU or a share of a GPU. For a share, ``card`` names the
-      GPU. Both come from the ``Sharing`` of the GPU's resource.
+    - ``unit`` says whether the device is a whole GPU or a share of a GPU, such as a time slice. For a share,
+      ``card`` names the GPU. Both come from the ``Sharing`` of the GPU's resource.
     """
 
     id: str
@@ -59,7 +59,7 @@ def pci_order(function: Function) -> tuple[object, ...]:
 
 
 def as_stated(device: Device, kind: DeviceKind) -> Function:
-    """Return a device's ``Function`` without reading the host, as for a scenario or declared devices.
+    """Return a device's ``Function`` without reading the host, as for simulated or file-declared devices.
 
     Only a GPU takes its address from the end of its PCI path, because a NIC's path may end at its PF.
     """

@@ -27,7 +27,9 @@ def networks_of(
 ) -> list[Network]:
     """Return the networks, sorted by resource name. A NIC of several resources counts only in the first.
 
-    A resource that is missing from ``located`` is a shared one, which gives the container all its NICs.
+    ``located`` has the PCI positions of each resource's devices, which show whether the resource is one card.
+    For a resource without known positions, the cards of the container's own NICs are counted instead. That
+    count is exact for the RDMA shared device plugin, which gives each container all NICs of the resource.
     """
     networks: dict[str, list[Function]] = {}
     seen: set[str] = set()

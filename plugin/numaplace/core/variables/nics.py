@@ -1,9 +1,9 @@
-"""Divides a container's NICs among its GPUs, separately for each network.
+"""Divides a container's NICs among its GPUs, separately for each network (``networks``).
 
 ``core.placement.matching`` chooses the container's devices as sets, and does not say which NIC serves which
 GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if no other NIC of its network is nearer. All NICs
 that can use GPUDirect RDMA with the GPU count as near. A GPU only gets near NICs, so it shares a port with
-another GPU rather than lose GPUDirect RDMA.
+another GPU rather than lose GPUDirect RDMA. A *port* is a NIC's link, which all VFs of a PF share.
 
 For example, two GPUs and four ports are below one switch. Each GPU first takes a port of its own, and then
 one of the two that are left. With a single port below that switch, both GPUs get that port.

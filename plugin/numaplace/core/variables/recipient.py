@@ -1,7 +1,8 @@
 """Finds the container that an Allocate call is for, because the call does not name it.
 
-``core.state.attribution`` returns the probable container, which is enough for a preference. A variable must
-be correct, so this module returns every container that is possible, and the caller needs exactly one.
+``core.state.attribution`` returns the probable container, which is enough for GetPreferredAllocation. A
+``NUMAPLACE_GPU_*`` variable must be correct, so this module returns every container that is possible, and the
+caller needs exactly one.
 
 The kubelet allocates a pod's containers in order (``allocateAlignedResources``), and a List shows each of a
 container's resources as soon as its Allocate has returned (``allocateContainerResources``). So within a pod,

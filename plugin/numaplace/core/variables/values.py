@@ -1,4 +1,4 @@
-"""The variables of a container with given GPUs and NICs. docs/variables.md defines their format."""
+"""The environment variables of a container with given GPUs and NICs. docs/variables.md has their format."""
 
 from __future__ import annotations
 

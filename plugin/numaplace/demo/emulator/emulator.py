@@ -3,7 +3,7 @@
 ``device-plugins/kubelet.sock`` serves Registration, ``pod-resources/kubelet.sock`` serves PodResources, and
 ``pods-api/pods-api.sock`` serves the Pods API. The device plugin client and the device manager follow the
 kubelet's. If the node has a Topology Manager policy, the policy decides each container's NUMA affinity.
-Otherwise the caller may pass a mask with the pod.
+Otherwise the caller may pass a bit mask of NUMA nodes with the pod.
 
 Everything runs on one event loop, with one admission at a time, as in a kubelet. ``start`` creates a task
 that owns the plugins' streams. ``stop`` waits for the admission in progress, and then ends that task.
@@ -238,7 +238,7 @@ class KubeletEmulator:
         self._node.replace(pod)
 
     async def remove(self, pod: PodSpec | PodKey) -> None:
-        """Delete a pod. Its devices are freed at the kubelet's next List or admission."""
+        """Delete a pod. Its devices are freed at the next PodResources List or admission."""
         async with self._admissions:
             self._node.remove(_key(pod))
 

@@ -37,7 +37,7 @@ class KubeletFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LiveNode:
-    """A live node. ``view`` has its memory, and the devices' true topology even if steering hides it.
+    """A live node. ``view`` has its memory, and the true topology that ``core.steering`` may hide.
 
     ``specs`` are the known pod specs, and ``places`` has the PCI paths of the devices. ``config`` is the
     daemon's configuration, if known.

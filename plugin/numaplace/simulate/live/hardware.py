@@ -75,7 +75,7 @@ def _cpu_groups(topology: CpuTopology) -> dict[str, Any]:
 
 
 def _hives(node: LiveNode) -> Iterator[dict[str, Any]]:
-    """Yield an entry of ``links`` for each XGMI hive."""
+    """Yield an entry of ``links`` for each XGMI hive, a group of directly linked AMD GPUs."""
     snapshot = node.view.snapshot
     for resource in sorted(snapshot.device_states):
         places, hives = node.places.get(resource, {}), defaultdict[str, list[str]](list)

@@ -23,7 +23,7 @@ SHOWN = "The rest is inferred from the PodResources API. Policy options are miss
 
 
 def kubelet_sections(node: LiveNode) -> Iterator[Section]:
-    """Yield candidate sections, the best first. The caller takes one that reproduces the node's state."""
+    """Yield candidate sections, the best first. The caller takes the closest to the node's state."""
     facts = node.kubelet
     known = facts.document
     if node.view.nri:

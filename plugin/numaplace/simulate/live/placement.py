@@ -1,4 +1,7 @@
-"""Writes the ``placement`` section of a live node's scenario, from the daemon's own settings."""
+"""Writes the ``placement`` section of a live node's scenario, from the daemon's own settings.
+
+``daemon.features.relay`` defines *redirected* and *attached* plugins.
+"""
 
 from __future__ import annotations
 

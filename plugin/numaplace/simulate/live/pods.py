@@ -57,7 +57,7 @@ def running_section(node: LiveNode) -> PodsSection:
 
 
 def _spec_of(node: LiveNode, use: PodUse) -> Pod | None:
-    """Return the pod's spec, unless it is that of another pod of the same name."""
+    """Return the pod's spec, unless that spec belongs to another pod of the same name."""
     spec = node.specs.get(use.key)
     names = set() if spec is None else {one.name for one in spec.in_order}
     return spec if names >= {one.name for one in use.containers} else None

@@ -120,7 +120,7 @@ def differences(node: LiveNode, simulated: Sequence[NodeUse]) -> Iterator[str]:
 
 
 def _unhealthy(real: Snapshot, resource: ResourceName, numa: int) -> int:
-    """Return how many unhealthy devices containers hold on a NUMA node. A snapshot's usage omits them."""
+    """Return how many unhealthy devices containers hold on a NUMA node. ``Snapshot.usage`` omits them."""
     states = real.devices(resource).values()
     return sum(one.allocated and not one.healthy and bool(one.mask >> numa & 1) for one in states)
 

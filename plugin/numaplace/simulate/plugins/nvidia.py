@@ -7,6 +7,8 @@ first available GPU.
 
 For example, a container requests two of the GPUs ``a b c d``, and only ``b d`` have an NVLink. The best
 division into pairs is ``a c`` and ``b d``, and the response is ``b d``.
+
+A *share* is a part of a card, such as a time slice.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ class Pool:
     links: Links
 
     def card_of(self, device: DeviceId) -> str:
-        """Return the card of a share. A whole device is its own card."""
+        """Return the card of a partial device, such as a time slice. A whole device is its own card."""
         return self.located.sharing.card.get(device, device)
 
     def links_between(self, one: DeviceId, other: DeviceId) -> int:

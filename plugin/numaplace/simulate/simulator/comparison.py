@@ -221,7 +221,8 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     if setting.enforcement is Enforcement.GATE:
         scenario = replace(scenario, steps=tuple(map(_with_marker, scenario.steps)))
         if gains_goal and scenario.enforcement is Enforcement.OFF and not scenario.attached:
-            # As in the chart, a goal attaches numaplace to the plugins of the devices that it does not serve.
+            # As in the chart, a goal makes numaplace forward calls to the plugins of the devices that it does
+            # not serve itself.
             scenario = replace(scenario, attached=frozenset(scenario.machine.devices) - scenario.own)
     kubelet = scenario.kubelet
     pins = setting.enforcement is Enforcement.NRI

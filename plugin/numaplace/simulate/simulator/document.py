@@ -81,7 +81,10 @@ def numa_list(mask: int | None) -> list[int] | None:
 
 
 def _steering(steered: Sequence[Steered]) -> dict[str, Any]:
-    """Return the key ``steering`` with a pod's first steering decision. ``renewed`` lists the later ones."""
+    """Return the key ``steering`` with a pod's first decision of ``core.steering``.
+
+    ``renewed`` lists the later decisions.
+    """
     if not steered:
         return {}
     first, *others = map(_steered, steered)

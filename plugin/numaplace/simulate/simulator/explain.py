@@ -47,7 +47,8 @@ class MaskView:
     - ``lacks`` has the amounts of those vetoing resources of which the set has too little.
     - ``merged`` is the set's merged hint, or ``None`` if the policy never compared it.
     - ``lost_by`` is the rule by which the chosen hint beats the merged hint.
-    - ``withheld`` are the resources whose free devices on this set steering publishes without topology.
+    - ``withheld`` are the resources whose free devices on this set are published without topology
+      (``core.steering``).
     """
 
     mask: int
@@ -281,7 +282,7 @@ def _needs(pod: Pod, name: str) -> dict[ResourceName, int]:
 def _lacks(
     mask: int, vetoes: Sequence[ResourceName], needs: Amounts, *, use: Sequence[NodeUse]
 ) -> Iterator[Lack]:
-    """Yield each vetoing resource of which the set has too little. A veto may also have another reason."""
+    """Yield each of the ``vetoes`` of which the set has too little. A veto may also have another reason."""
     nodes = frozenset(nodes_of(mask))
     for resource in vetoes:
         free = sum(max(0, one.free(resource)) for one in use if one.id in nodes)

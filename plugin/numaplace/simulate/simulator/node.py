@@ -92,7 +92,7 @@ class SimulatedNode:
         self._cache = ContributionCache()
 
     def adopt(self, uid: PodUid, held: Held) -> None:
-        """Record a container's initial holdings. CPUs and memory count only if a manager assigns them."""
+        """Record a container's initial allocations. CPUs and memory count only if a manager assigns them."""
         holder = (uid, held.container)
         if held.cpus and isinstance(self.cpu_policy, StaticCpuPolicy):
             self.cpu.state = self.cpu.state.with_assigned(holder, bits_of(held.cpus))
@@ -177,7 +177,7 @@ class SimulatedNode:
         self._publish(change.resource)
 
     def publish(self, withheld: Withheld) -> None:
-        """Publish the free devices on the withheld NUMA nodes without topology, and all others with it."""
+        """Publish the free devices on the ``withheld`` NUMA nodes without topology (``core.steering``)."""
         concerned = self.withheld.keys() | withheld.keys()
         self.withheld = withheld
         for resource in concerned - {MARKER}:

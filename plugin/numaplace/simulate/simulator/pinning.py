@@ -25,7 +25,7 @@ from numaplace.util.errors import AllocationError
 
 
 class PinningPlugin(PreferredPlugin):
-    """The plugin of a node whose CPUs and memory are assigned by ``allocator``."""
+    """The simulated numaplace on a node whose CPUs and memory are assigned by ``allocator``."""
 
     def __init__(self, allocator: Allocator, vendors: Vendors, *, foreign: Collection[ResourceName]) -> None:
         super().__init__(allocator.settings, vendors, foreign=foreign)
@@ -33,7 +33,7 @@ class PinningPlugin(PreferredPlugin):
         self._ledger = Ledger()
 
     def take_over(self, node: SimulatedNode) -> None:
-        """Adopt the holdings of running containers."""
+        """Record the exclusive CPUs and the memory of the running containers."""
         cpus, memory = node.cpu.state.assigned_bits, node.memory.state.assigned
         self._ledger = Ledger(
             {

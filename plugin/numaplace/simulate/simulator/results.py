@@ -1,4 +1,8 @@
-"""The results of a run, as values."""
+"""The results of a run, as values.
+
+To *steer* is to publish some devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
+(``core.steering``).
+"""
 
 from __future__ import annotations
 
@@ -36,12 +40,12 @@ class ContainerResult:
     ``affinity`` is the Topology Manager's mask, or ``None`` for no preference. ``structural`` is the mask
     that would be chosen without scores, and ``rule`` is the rule that decided. ``candidates`` are the merged
     hints that were compared, in the order of their masks. Under the Topology Manager's policy ``none``, these
-    fields describe the plugin's first placement, if it made one.
+    fields describe numaplace's first choice of devices, if it made one.
 
-    ``pairs`` are the pairs of its devices whose PCI paths are known, whichever component chose them.
-    ``lacking`` names the resources that the container did not get, if numaplace assigns CPUs and memory.
-    ``variables`` are its ``NUMAPLACE_GPU_*`` variables. ``with_preference`` are the resources whose vendor
-    plugins choose devices even without numaplace.
+    ``pairs`` are the container's pairs of devices, such as a GPU and a NIC, whichever component chose them.
+    Devices without a known PCI path form no pairs. ``lacking`` names the resources that the container did not
+    get, if numaplace assigns CPUs and memory. ``variables`` are its ``NUMAPLACE_GPU_*`` variables.
+    ``with_preference`` are the resources whose vendor plugins choose devices even without numaplace.
     """
 
     name: str

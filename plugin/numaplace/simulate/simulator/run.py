@@ -65,7 +65,8 @@ class Simulator:
     - ``seed`` makes the kubelet's order of devices random.
     - ``answer`` responds to each GetPreferredAllocation call that numaplace does not respond to.
     - ``vendors`` replace the models of the vendors' plugins.
-    - ``foreign`` are the resources whose devices numaplace does not choose, whatever the enforcement.
+    - ``foreign`` are the resources whose devices numaplace does not choose, whatever the scenario's
+      ``enforcement``.
     """
 
     def __init__(
@@ -211,8 +212,8 @@ class Simulator:
                 return
             result = self._container(pod, container, decision, admitted=outcome.admitted)
             if planned is not None:
-                # Under NRI the plan decides. The responses to GetPreferredAllocation only follow it, so they
-                # are not shown.
+                # Under NRI the plan of ``core.pinning.lifecycle`` decides. The responses to
+                # GetPreferredAllocation only follow it, so they are not shown.
                 result = replace(result, placements={}, lacking=planned.containers[container.name].lacking)
             yield result
 

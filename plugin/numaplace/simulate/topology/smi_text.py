@@ -30,7 +30,8 @@ _NVLINK = re.compile(r"NV([0-9]{1,2})|C2C")
 _SHORTENED = re.compile(r"(?=.{10,15}$)[0-9-]+(,[0-9-]+){2,}")
 """Matches a CPU list that nvidia-smi may have cut.
 
-It silently cuts a long list to about the column's width, so that all even CPUs appear as 0,2,4,6,8,10.
+nvidia-smi silently cuts a long list to about the column's width, so that all even CPUs appear as
+0,2,4,6,8,10.
 """
 _LEVELS = {level.name: level for level in Level if level is not Level.CARD} | {"SOC": Level.SYS}
 """Old drivers print SOC for SYS."""

@@ -124,7 +124,7 @@ def _network_workload(hardware: Hardware) -> TypicalWorkload:
 
 
 def _nearest(gpu: PciDevice, nics: Sequence[PciDevice]) -> set[PciDevice]:
-    """Return the NICs that are nearest to a GPU. All levels that allow GPUDirect RDMA count as one."""
+    """Return the NICs that are nearest to a GPU. All distances that allow GPUDirect RDMA count as equal."""
     levels = {nic: max(level_between(gpu.site, nic.site), GPUDIRECT) for nic in nics}
     least = min(levels.values(), default=None)
     return {nic for nic, level in levels.items() if level == least}

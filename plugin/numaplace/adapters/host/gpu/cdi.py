@@ -13,7 +13,7 @@ from numaplace.adapters.host.files import file_stamp, names_in, read_foreign
 from numaplace.config.yamlfile.document import load_plain
 
 MAX_FILE_BYTES = 4 << 20
-"""The size limit of a specification. One for many GPUs with partitions has about 100 KiB."""
+"""The size limit of a specification. A specification for many GPUs with partitions has about 100 KiB."""
 
 MAX_NAME_LENGTH = 253
 

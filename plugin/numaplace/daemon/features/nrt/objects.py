@@ -36,7 +36,7 @@ NO_DEFINITION = "NO_DEFINITION"
 """The ``PeerError.code`` if the cluster lacks the CustomResourceDefinition."""
 
 RECENT = timedelta(minutes=3)
-"""Other producers write at least once a minute. One that has not written for this long has stopped."""
+"""Other producers write at least once a minute. A producer that is silent for this long has stopped."""
 
 _UNKNOWN = "an unknown client"
 _FORBIDDEN = "403"

@@ -151,8 +151,8 @@ class RejectionsFeature(Feature):
 def _finding(cause: Cause, reason: str) -> tuple[RejectionResult, str]:
     """Return the result and the Event's text.
 
-    The cause that numaplace's model finds is reported only if the model rejects the pod for the same reason
-    as the kubelet.
+    The cause that numaplace's model of the kubelet finds is reported only if the model rejects the pod for
+    the same reason as the kubelet.
     """
     if cause.prediction is None:
         return RejectionResult.UNKNOWN, summary(cause)

@@ -2,7 +2,8 @@
 
 A *redirected* plugin registers here instead of with the kubelet. If ``RelayRules`` allows its resource, a
 ``RelayedResource`` connects to it. Otherwise the registration is *parked*: kept unused, in case a reload
-allows it. Plugins that have registered with the kubelet are handled by the ``Attacher``.
+allows it. Plugins that have registered with the kubelet are handled by ``attach.attacher``. To *supply* a
+resource is to provide its devices and the responses to Allocate (``daemon.resources.supply``).
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 This module selects the plugin that supplies the resource, and keeps the resource available during that
 plugin's short outages.
+
+An *attached* plugin has registered with the kubelet instead (``daemon.features.relay``). A plugin *hangs* if
+it does not respond to probes (``vendor``). A *candidate* is the socket of a registered plugin.
 """
 
 from __future__ import annotations

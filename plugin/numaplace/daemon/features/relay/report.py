@@ -1,4 +1,7 @@
-"""Reports on vendor plugins in the log, the metrics and ``/relay``. A lasting problem is logged once."""
+"""Reports on vendor plugins in the log, the metrics and ``/relay``. A lasting problem is logged once.
+
+``daemon.features.relay`` defines *relayed* resources and *attached* plugins.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The relay's part of the configuration: where plugins register, and which resources they may supply."""
+"""The relay's part of the configuration: where plugins register, and which resources they may supply.
+
+The *relay* forwards the kubelet's calls to vendor plugins. ``daemon.features.relay`` defines *redirected* and
+*attached* plugins.
+"""
 
 from __future__ import annotations
 

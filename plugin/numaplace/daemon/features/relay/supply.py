@@ -1,4 +1,8 @@
-"""Supplies a resource from a vendor plugin, which provides its devices and the responses to Allocate."""
+"""Supplies a resource from a vendor plugin, which provides its devices and the responses to Allocate.
+
+``daemon.resources.supply`` defines a *supply*. ``daemon.features.relay`` defines *redirected* and *attached*
+plugins.
+"""
 
 from __future__ import annotations
 

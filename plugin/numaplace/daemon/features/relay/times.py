@@ -1,4 +1,4 @@
-"""The relay's timeouts and intervals."""
+"""The timeouts and intervals of the *relay*, which forwards the kubelet's calls to vendor plugins."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class RelayTimes:
     expiry: float = 300.0
     """A resource of ``relay.accept`` is dropped after this long without a plugin, as in the kubelet."""
     stable: float = 10.0
-    """A plugin must stay connected for this long to get a full grace period again."""
+    """A plugin must stay connected for this long to get the full ``grace`` again."""
     slow: float = 3.0
     """A call that takes longer is reported, and numaplace probes whether the plugin still responds."""
     silent: float = 60.0
@@ -55,7 +55,7 @@ class RelayTimes:
     Some plugins detect a new kubelet only by the removal of their own socket.
     """
     recall: float = 2.0
-    """The timeout for reading ``relay.json``."""
+    """The timeout for reading ``relay.json``, in which the previous daemon has saved its plugins."""
     write_retry: float = 5.0
     """The pause after a failed write of ``relay.json``."""
     adopt: float = 0.5

@@ -117,7 +117,8 @@ class SteeringContext:
     def recorded(self, resource: ResourceName) -> frozenset[DeviceId]:
         """Return the devices whose NUMA nodes the kubelet has recorded for a container.
 
-        These are the devices in its List, except those that a recent Allocate call has assigned again.
+        These are the devices in the kubelet's PodResources List, except those that a recent Allocate call has
+        assigned again.
         """
         listed, granted = self.state.listed.devices.held, self.state.ledger.in_flight()
         return listed.get(resource, NO_IDS) - granted.get(resource, NO_IDS)

@@ -11,6 +11,9 @@ time in which the daemon waits for a CPU.
 
 No device list is sent when the daemon exits: the kubelet then marks all devices unhealthy, and the next
 daemon starts with true topology.
+
+The module ``mode`` describes the two modes: with and without the binding gate, a webhook that announces each
+pod.
 """
 
 from __future__ import annotations
@@ -113,9 +116,9 @@ class SteeringController:
     def lost_alignment(self, resource: ResourceName) -> bool:
         """Return whether topology was withheld after the kubelet had chosen a container's NUMA nodes.
 
-        The caller has found that the kubelet offers devices both with and without topology. That is normal
-        under a policy that admits unaligned containers. Under any other policy it is a failure, and true
-        topology is published.
+        The caller has found that the kubelet offers devices both with and without topology. Such an offer is
+        normal under a policy that admits unaligned containers. Under any other policy it is a failure, and
+        true topology is published.
         """
         if not self.probe.model.refuses:
             return False
@@ -240,7 +243,8 @@ class SteeringController:
             await self.suspension.read()
         settings = self.settings
         if settings.gate or not settings.on:
-            # The gate's verdicts depend on the health of other plugins' devices, even while steering is off.
+            # Whether the gate denies a pod depends on the health of other plugins' devices, even while
+            # steering is off.
             self.context.lists.follow_allocatable(on=settings.gate)
         if not settings.on:
             self.publish_true_topology(Decided(SteeringDecision()), log=False)

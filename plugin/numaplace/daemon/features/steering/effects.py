@@ -1,7 +1,7 @@
 """Remembers where the kubelet alone would have placed steered devices, for their placement Events.
 
-To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes.
+Steering *withholds* topology: it publishes free devices without their NUMA nodes, so that the kubelet chooses
+other NUMA nodes (``core.steering``).
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Builds the ``/steering`` response."""
+"""Builds the ``/steering`` response.
+
+To *steer* is to publish some devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
+(``core.steering``). The *gate* is a webhook that announces each pod before it is bound.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""One process of a vendor plugin that is registered with the kubelet, while numaplace is attached to it."""
+"""One process of a vendor plugin that is registered with the kubelet, while numaplace is attached to it.
+
+To *attach* is to register as a newer endpoint of the plugin's resource, and to forward the kubelet's calls
+(``attacher``). The plugin's *preference* is its response to GetPreferredAllocation.
+"""
 
 from __future__ import annotations
 

@@ -8,9 +8,9 @@ last endpoint disconnects, even if that endpoint is numaplace's. An older kubele
 endpoint, but does not return to the plugin by itself, so numaplace has to prepare that return
 (``core.attaching``). These rules follow:
 
-- numaplace attaches only after the plugin has registered. Healthy devices prove that, unless a numaplace
-  daemon listens for the resource and keeps them healthy itself. So a new daemon also waits until the old one
-  has left. ``starts`` has two more conditions.
+- numaplace attaches only after the plugin has registered. Healthy devices prove that registration, unless a
+  numaplace daemon listens for the resource and keeps them healthy itself. So a new daemon also waits until
+  the old one has left. ``starts`` has further conditions.
 - numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then attaches again.
   It also leaves when the kubelet closes its connection to the plugin, so that the devices become unhealthy.
 - If a plugin registers later than numaplace, it gets the kubelet's calls, and numaplace is not notified. Pods
@@ -21,6 +21,8 @@ endpoint, but does not return to the plugin by itself, so numaplace has to prepa
   the kubelet call the old plugin. So numaplace stays registered but *passive*, expecting no calls, until one
   of the two plugins has gone.
 - For the same reasons, numaplace does not attach where two plugins may already serve (see ``survey``).
+
+A *scan* compares the kubelet's allocatable devices with the plugins' sockets, to find plugins to attach to.
 """
 
 from __future__ import annotations
@@ -110,7 +112,7 @@ class _Refusal(NamedTuple):
 
 
 class Resources(Protocol):
-    """The part of the relay that the attacher uses."""
+    """The part of ``relay.Relay`` that the attacher uses."""
 
     @property
     def rules(self) -> RelayRules: ...
@@ -313,9 +315,9 @@ class Attacher:
     def _needs_list(self, name: ResourceName) -> bool:
         """Return whether the resource needs a device list from numaplace, which attaching cannot send.
 
-        That is so if the configuration changes the devices' NUMA nodes, and the kubelet's Topology Manager
-        aligns resources. Without such a list, the kubelet would align by other NUMA nodes than numaplace
-        assumes.
+        It needs a list if the configuration changes the devices' NUMA nodes, and the kubelet's Topology
+        Manager aligns resources. Without such a list, the kubelet would align by other NUMA nodes than
+        numaplace assumes.
         """
         return name in self._relay.rules.own_topology and self._context.kubelet().aligns()
 

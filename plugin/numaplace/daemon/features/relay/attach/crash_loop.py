@@ -6,6 +6,8 @@ fourth daemon finds a count of 3, and waits 10 minutes before it attaches. If at
 crashes, the fifth daemon finds a count of 4 and waits as well.
 
 The count is the length of a sparse file, so it cannot be malformed, and needs no free disk blocks.
+
+To *attach* is to register as a newer endpoint of a vendor plugin's resource (``attacher``).
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """Knows which plugins have just started, and when the kubelet has finished registering them.
 
-numaplace must register after the plugin. Usually the plugin's healthy devices show that the plugin has
-registered. That is not enough for a socket in ``plugins_registry``. The kubelet registers those sockets by
-itself, in *rounds* that are a second apart (``reconcile`` of its plugin manager). It handles a replaced
-socket in two rounds: the first deregisters the old socket, and the second registers the new one. So the
-devices can be healthy before the plugin's final registration in two cases:
+To attach to a plugin (``attacher``), numaplace must register after the plugin. Usually the plugin's healthy
+devices show that the plugin has registered. That is not enough for a socket in ``plugins_registry``. The
+kubelet registers those sockets by itself, in *rounds* that are a second apart (``reconcile`` of its plugin
+manager). It handles a replaced socket in two rounds: the first deregisters the old socket, and the second
+registers the new one. So the devices can be healthy before the plugin's final registration in two cases:
 
 - **A dead socket** is left by a reset of the machine, or by a plugin that dies before the kubelet has found
   it. The kubelet dials it for 10 seconds at a time. If the plugin replaces the socket meanwhile, that call
@@ -15,11 +15,12 @@ devices can be healthy before the plugin's final registration in two cases:
   it still has the devices of the old process, until two rounds have passed.
 
 A plugin that registers by itself can die between its Register call and the kubelet's connection. The kubelet
-then dials that path for 10 seconds (``client.Connect``), and may reach the next process after that one's own
-registration, and after numaplace's.
+then dials that path for 10 seconds (``client.Connect``), and may reach the plugin's next process after both
+that process and numaplace have registered.
 
 No API of the kubelet shows a pending round or connection, and an attached daemon would notice the later
-registration only by a pod that bypasses it. So numaplace waits in these three cases, and in no other.
+registration only when a pod gets devices without a call to that daemon. So numaplace waits in these three
+cases, and in no other.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 The device plugin API has no call that returns the resource of a socket, so the evidence is indirect. Before
 attaching, numaplace counts plugins and resources (``SocketOwners.surplus``). If a pod later gets devices
 without a call to numaplace, each new socket with an unknown name may belong to a second plugin.
+
+To *attach* is to register as a newer endpoint of a vendor plugin's resource (``attacher``).
 """
 
 from __future__ import annotations
