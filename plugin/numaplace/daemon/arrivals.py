@@ -1,4 +1,7 @@
-"""The pods that are on their way to the node, before the kubelet lists them."""
+"""The pods that are on their way to the node, before the kubelet lists them.
+
+The *binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound.
+"""
 
 from __future__ import annotations
 

@@ -56,7 +56,7 @@ class Explainer:
         return await asyncio.shield(explained)
 
     async def denial(self, pod: Pod, within_seconds: float) -> str:
-        """Return the explanation for a denied binding.
+        """Return the explanation for a binding that numaplace's webhook (``gate``) denies.
 
         The result is empty if the explanation takes too long, or if another explanation is in progress.
         """

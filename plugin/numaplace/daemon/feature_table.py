@@ -1,6 +1,7 @@
 """The daemon's features: which configuration turns each on, and which other features it is given.
 
-A feature that is off is not imported, so it takes no memory.
+A *feature* is a part of the daemon that implements ``daemon.feature.Feature``. A feature that is off is not
+imported, so it takes no memory.
 """
 
 from __future__ import annotations

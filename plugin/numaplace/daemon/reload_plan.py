@@ -1,4 +1,7 @@
-"""Derives from a configuration the settings that a reload compares, and those that it applies."""
+"""Derives from a configuration the settings that a reload compares, and those that it applies.
+
+A resource's *device source* is the part of its configuration that says where its devices come from.
+"""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 def supplies_of(
     config: Config, context: ResourceContext, *, relay: Relay | None, before: Config | None = None
 ) -> Mapping[ResourceName, Supply]:
-    """Return supplies for the resources that are new, or whose device source differs from ``before``.
+    """Return supplies for the resources that are new, or whose devices' origin has changed since ``before``.
 
     Raises ``InputError`` for invalid selectors.
     """

@@ -16,6 +16,9 @@ credentials. It sends only names and requests. Each line has a keyword and a val
 A device plugin is *stranded* if it is redirected to register with numaplace, and no daemon relays it. The
 kubectl plugin itself finds the stranded plugins and the unused redirection policies, because its command
 ``cleanup`` has to repair them even when no daemon is left. ``doctor.rollout`` describes further lines.
+
+``daemon.features.relay`` explains how plugins are redirected, relayed and attached. The *binding gate* is the
+webhook that announces a pod to its node's daemon before the pod is bound.
 """
 
 from __future__ import annotations
@@ -71,7 +74,7 @@ class ClusterObjects:
     daemon_nodes: frozenset[str]
     """The nodes with a running daemon."""
     labelled_nodes: frozenset[str]
-    """The nodes with fit labels."""
+    """The nodes with numaplace's labels for the scheduler (``core.scheduling.keys``)."""
     stranded: tuple[str, ...]
     """``NODE: NAMESPACE/POD`` of each device plugin that is redirected to numaplace, and not relayed."""
     not_handed_back: tuple[str, ...]
@@ -83,7 +86,7 @@ class ClusterObjects:
     webhooks: tuple[str, ...]
     """The ValidatingWebhookConfigurations of binding gates."""
     affinity_webhooks: tuple[str, ...]
-    """The MutatingWebhookConfigurations that add the affinity, and have a ``caBundle``."""
+    """The MutatingWebhookConfigurations that add node affinity to pods, and have a ``caBundle``."""
     waits: tuple[str, ...]
     """Some of the namespaces and pods that have the label to wait for alignment.
 

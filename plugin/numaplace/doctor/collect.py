@@ -67,7 +67,7 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProbeOptions:
-    """The inputs of ``collect``. ``sources`` has the device source of each configured resource.
+    """The inputs of ``collect``. ``sources`` has the scanner that finds each configured resource's devices.
 
     - ``kubelet_file`` and ``kubelet_directory`` are the kubelet's configuration file and drop-in directory,
       if the user named them.

@@ -207,7 +207,10 @@ class Facts:
     kubelet_program: str = ""
     node_name: str = ""
     left_plugins: Mapping[AttachRecord, Plugin] = field(default_factory=dict)
-    """The plugins to which a daemon was attached, and whose resources it has not handed back to them."""
+    """The plugins to which a daemon was attached, and whose resources it has not handed back to them.
+
+    ``core.attaching`` explains both steps.
+    """
     further_streams: tuple[AttachRecord, ...] = ()
     cluster_objects: ClusterObjects | None = None
     """The cluster's objects. They are known only if ``kubectl numaplace`` runs the command."""

@@ -33,7 +33,7 @@ def how_to_exclude(facts: Facts, resource: ResourceName) -> str:
 
 
 def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
-    """Return the smallest change that makes the plugin register with the relay.
+    """Return the smallest change that makes the plugin register with numaplace.
 
     The right change depends on whether the API server has admission policies, which the kubelet's version
     does not reveal. A change of the plugin's DaemonSet is the last resort, because it affects all nodes and

@@ -3,6 +3,9 @@
 The replay starts from an empty node and lacks the pods that have terminated, so it underestimates
 fragmentation. The node is also replayed without numaplace, so that the baseline has the same bias.
 
+A *setting* is a strategy with its *enforcement*, the mechanism that applies the strategy. A container is
+*split* if it is on more NUMA nodes than it needs (``core.state.misaligned``).
+
 The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
 NUMA node (``core.steering``).
 """
@@ -139,7 +142,7 @@ class NodeKind:
         """How the chart's ``goal`` would be applied without NRI; ``None`` if it has nothing to place."""
         if self.aligns and (self.resources or self.static_cpus):
             return Enforcement.GATE
-        # The scheduler chooses the GPUs of DRA claims. A goal still has an effect on them, because its fit
+        # The scheduler chooses the GPUs of DRA claims. A goal still has an effect on them, because its Node
         # labels guide the scheduler's choice of the node.
         if self.resources != self.foreign or self.claimed_gpus:
             return Enforcement.PREFERRED

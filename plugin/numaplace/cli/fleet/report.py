@@ -57,7 +57,7 @@ START_LATER = (
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A split container, and the ``advice`` for recreating its pod.
+    """A split container, and the ``advice`` for recreating its pod (``cli.fleet.advice``).
 
     ``held`` has the resources of each pod that must be evicted first. ``needs_own_room`` is true if the new
     pod can be aligned only after the old pod has released its resources.
@@ -154,7 +154,7 @@ def _cases(node: FleetNode) -> Iterator[Case]:
         if advice.room.mask and not _has_room_for_siblings(node.view, found, leaving=advice.room.leaving):
             advice = replace(advice, doubts=(*advice.doubts, "a pod's other containers may take the room"))
         needs_own_room = _needs_own_room(node.view, amounts, room=advice.room)
-        # Waiting does not help while there is another doubt.
+        # Advise waiting for alignment only if nothing else may keep the new pod from being aligned.
         if needs_own_room and found.pod.key in replicas and not advice.doubts:
             advice = replace(advice, doubts=(REPLICA_DOUBT,))
         held = held_by(snapshot, advice.room.leaving)

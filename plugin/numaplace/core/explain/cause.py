@@ -1,8 +1,8 @@
 """Why a node admits or rejects a pod, and the smallest changes that would get it admitted.
 
-The commands ``explain`` and ``fit``, the gate's denial message and the pod's Event all get their explanation
-from ``explain_pod``. The modules ``resize`` and ``evictions`` propose changes by counting free resources. A
-change is advised only if the model of the kubelet admits the pod with that change.
+The commands ``explain`` and ``fit``, the message of a denied binding (``gate``) and the pod's Event all get
+their explanation from ``explain_pod``. The modules ``resize`` and ``evictions`` propose changes by counting
+free resources. A change is advised only if the model of the kubelet admits the pod with that change.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ class MemoryTie:
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """The verdict for a pod: whether the node admits it, why not, and which changes would help.
+    """Whether the node admits a pod, why not, and which changes would help.
 
     If no ``prediction`` could be made, ``unknown`` is a clause that says why. ``shared`` maps each container
     without exclusive CPUs to the reason why it has none. ``doubts`` are clauses that name facts which the
@@ -226,9 +226,10 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
 
 
 def _under_nri(cause: Cause, node: KubeletModel, state: ManagersState) -> Cause:
-    """Correct the verdict for a node on which numaplace assigns the CPUs through NRI.
+    """Correct the prediction for a node on which numaplace assigns the CPUs through NRI.
 
-    On such a node, numaplace can reject a pod only in GetPreferredAllocation, and only under a strict policy.
+    On such a node, numaplace can reject a pod only in GetPreferredAllocation, and only under a policy that
+    rejects unaligned pods.
     """
     pod, prediction = cause.pod, cause.prediction
     if prediction is None or prediction.rejection is None:

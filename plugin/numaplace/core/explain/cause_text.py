@@ -21,7 +21,10 @@ _NAMED_POD = re.compile(r"\bpod ([^\s/]*)/\S+")
 
 
 def summary(cause: Cause) -> str:
-    """Return the text of an Event or a denial. The pod's owner reads it, so node settings are not advised."""
+    """Return the text of an Event, or of a denied binding (``gate``).
+
+    The pod's owner reads it, so node settings are not advised.
+    """
     return " ".join((*why_rejected(cause, private=True), *_changes(cause, private=True)))
 
 

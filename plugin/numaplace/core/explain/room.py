@@ -1,7 +1,8 @@
 """Where a node could align a request, now or after evicting pods. The result is advice for people.
 
 ``evictions`` proposes pods to evict by counting free resources. The reimplemented kubelet managers then check
-each proposal, so no advice leads to a request that the node's own policy would still split.
+each proposal, so no advice leads to a request that the node's own policy would still *split*, that is, put on
+more NUMA nodes than it needs.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 Under that policy it is not enough that one NUMA node has room. The static CPU manager and the memory manager
 each choose without regard to the other resources, and numaplace can only put the devices beside their choice.
 For example, a pod holds all GPUs and two CPUs of NUMA node 0. NUMA node 1 is empty, but the next container
-with a GPU and two CPUs is split, because the CPU manager fills NUMA node 0 first.
+with a GPU and two CPUs is *split* over both NUMA nodes, because the CPU manager fills NUMA node 0 first.
 """
 
 from __future__ import annotations

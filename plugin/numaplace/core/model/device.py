@@ -93,7 +93,7 @@ class Device:
     - ``group`` names the hardware that it shares with other devices: the PF of a VF, or the GPU of a
       partition. It is empty if the device shares none.
     - ``pci_path`` is its PCI path, or for a VF that of its PF. It is empty if it is not known.
-    - ``address`` is its own PCI address, if the device source reports one besides the id.
+    - ``address`` is its own PCI address, if the scan of the host or a DRA driver reports one besides the id.
     - ``unit`` is set only if the id is invented, because the format of such an id does not show the unit.
     - ``hive`` names the XGMI hive of an AMD GPU, in which all GPUs are linked. It is empty if there is none,
       or if it is not known.

@@ -1,4 +1,9 @@
-"""The columns of the table of vendors (``core.model.vendors``)."""
+"""The columns of the table of vendors (``core.model.vendors``).
+
+numaplace gets the kubelet's calls for a vendor's plugin in one of two ways (``daemon.features.relay``). A
+*redirected* plugin registers with numaplace's *relay* instead of the kubelet. To *attach* is to register as a
+newer endpoint of a resource that the plugin already serves.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ class Choice(StrEnum):
     ADDRESSES = "addresses"
     """It takes the GPUs that are nearest to each other. Ties go to the lowest PCI addresses."""
     CARDS = "cards"
-    """It takes the first available shares that are on different cards."""
+    """Its devices are shares of cards, and it takes the first available ones that are on different cards."""
     OWN = "own"
     """It follows its own settings or scheduler."""
 

@@ -1,15 +1,16 @@
 """Classifies each resource: its kind, its plugin, and the positions, cards and links of its devices.
 
-``locate`` computes the classification when a resource's devices change. Placement, steering, labels,
-variables, ``doctor`` and the simulator all read the result, and have no rules of their own about names or
-ids.
+``locate`` computes the classification when a resource's devices change. Placement, steering
+(``core.steering``), Node labels, containers' environment variables, ``doctor`` and the simulator all read the
+result, and have no rules of their own about names or ids.
 
 For example, ``example.com/gpu_net`` registers with PCI addresses as ids. At first only the resource's name is
 known, so its devices are guessed to be GPUs. Milliseconds later, the daemon has read their PCI class
 (``adapters.host.classify``) and knows that they are NICs. A guess may break a tie, but must not be published
 as a fact.
 
-A *bridge* is a set of GPUs that NVLink connects directly.
+A *bridge* is a set of GPUs that NVLink connects directly, and an XGMI *hive* is the same for AMD's GPUs. A
+*share* is a device that stands for a part of a card, such as a time slice (``core.model.sharing``).
 """
 
 from __future__ import annotations
@@ -72,7 +73,7 @@ class Located:
     sites: Mapping[DeviceId, Site]
     port_of: Mapping[DeviceId, str]
     is_kind_known: bool = False
-    """Whether ``kind`` is known from the device source, the PCI class or the plugin.
+    """Whether ``kind`` is known from ``Device.kind``, the PCI class or the plugin.
 
     Otherwise it is guessed from the resource's name.
     """

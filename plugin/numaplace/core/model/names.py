@@ -28,8 +28,9 @@ MEMORY = ResourceName("memory")
 MARKER = ResourceName("numaplace.io/numa")
 """The *marker*: a resource whose devices give a container nothing, but contribute a topology hint.
 
-While the gate lets one pod through to a node (the pod's *turn*), numaplace publishes the markers on the NUMA
-nodes that it has chosen, so that the kubelet aligns the container with those.
+A webhook announces each pod to the node's daemon before the pod is bound (``core.steering``). Until that pod
+is admitted, numaplace publishes the markers on the NUMA nodes that it has chosen, so that the kubelet aligns
+the container with those NUMA nodes.
 """
 
 HUGEPAGES_PREFIX = "hugepages-"

@@ -94,8 +94,8 @@ class Pod:
       container. It ignores pod-level resources.
 
     Three fields are known only for pods that come from the API server. ``is_replica`` says that the pod is a
-    replica of a service, ``is_packed`` that a label marks it as packed, and ``batch_scheduler`` is its
-    ``BatchScheduler``, if any.
+    replica of a service, ``is_packed`` that a label gives it the node affinity ``pack``
+    (``core.scheduling.choice``), and ``batch_scheduler`` is its ``BatchScheduler``, if any.
     """
 
     uid: PodUid

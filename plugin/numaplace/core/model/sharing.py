@@ -1,8 +1,8 @@
 """Tells whole devices from shares of a card.
 
-Packing whole GPUs keeps other NUMA nodes free, but packing shares would crowd one card while others are idle.
-The kubelet lists whole devices and shares in the same way, so numaplace uses the following evidence, in this
-order:
+A *share* is a device that stands for a part of a card, such as a time slice. Packing whole GPUs keeps other
+NUMA nodes free, but packing shares would crowd one card while others are idle. The kubelet lists whole
+devices and shares in the same way, so numaplace uses the following evidence, in this order:
 
 1. The format of the ids: ``GPU-7d1e::0`` and ``GPU-7d1e::1`` are time slices of the card ``GPU-7d1e``.
 2. The PCI functions: vGPUs have unrelated UUIDs, but several of them lead to one GPU.
@@ -56,7 +56,7 @@ class Sharing:
 
 
 def sharing_of(masks: Mapping[DeviceId, int], *, gpu_of: Mapping[DeviceId, str]) -> Sharing:
-    """Classify ids, given with their NUMA masks. ``gpu_of`` has the PCI function of each located GPU."""
+    """Classify ids, given with their NUMA masks. ``gpu_of`` has the PCI function of each GPU, if known."""
     known = known_ids(masks)
     formats = {one.format for one in known.values()}
     units = {one.unit for one in formats}
@@ -77,9 +77,10 @@ def sharing_of(masks: Mapping[DeviceId, int], *, gpu_of: Mapping[DeviceId, str])
 def stated_sharing(
     unit: Unit, masks: Mapping[DeviceId, int], *, gpu_of: Mapping[DeviceId, str], plugin: KnownPlugin | None
 ) -> Sharing:
-    """Return the sharing of devices with invented ids, whose ``unit`` is stated by the device source.
+    """Return the sharing of devices whose ``unit`` the caller already knows, so that ids are not examined.
 
-    Shares without a known PCI function count as one card per NUMA node.
+    For example, a daemon's ``/state`` gives the unit, but not the devices' real ids. Shares without a known
+    PCI function count as one card per NUMA node.
     """
     if unit not in _SHARES:
         formats = [one for one in plugin.ids if one.unit is unit] if plugin else []

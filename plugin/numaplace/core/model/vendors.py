@@ -2,6 +2,8 @@
 
 The device plugin API does not tell what a resource is, or which socket serves it. ``core.model.located``
 classifies each resource with these rows. ``make schema`` copies them into the chart.
+``core.model.known_plugin`` describes the columns, and what it means to *attach* to a plugin or to *redirect*
+it.
 """
 
 from __future__ import annotations

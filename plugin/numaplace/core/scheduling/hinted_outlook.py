@@ -1,12 +1,13 @@
-"""Whether a pod gains by waiting under ``best-effort``, where the kubelet chooses its NUMA nodes.
+"""Whether a pod gains by staying Pending under ``best-effort``, where the kubelet chooses its NUMA nodes.
 
 The free amounts alone do not show whether waiting helps. For example, NUMA node 0 has one free GPU and NUMA
 node 1 has two, so a container with 2 GPUs fits NUMA node 1. But if an init container has taken an exclusive
-CPU of NUMA node 0, the hints must include that CPU, and the GPUs are split. So this module predicts the pod's
-admission, with steering, and judges each container by its hint. A container is *loose* if its hint is not
-preferred, or has more NUMA nodes than the container needs.
+CPU of NUMA node 0, the hints must include that CPU, and the GPUs are split over both NUMA nodes. So this
+module predicts the pod's admission, with steering (``core.steering``), and judges each container by its hint.
+A container is *loose* if its hint is not preferred, or has more NUMA nodes than the container needs.
 
-A pod with a loose container waits only if none of its containers would be loose on the empty node.
+A pod with a loose container waits only if none of its containers would be loose on the empty node. An
+*arrival* is another pod that is on its way to the node.
 """
 
 from __future__ import annotations

@@ -17,7 +17,8 @@ from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_extended_re
 ALIGNED = "free.aligned"
 """The label for the largest request of this resource alone that the node can align.
 
-The node would not split such a request, give it worse linked GPUs than an idle node would, or reject it.
+The node would not put such a request on more NUMA nodes than it needs, give it worse linked GPUs than an idle
+node would, or reject it.
 """
 FIRST = "free.first"
 """The same limit on the *first* NUMA node, which is the one with the most free resources.

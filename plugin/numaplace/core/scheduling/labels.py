@@ -1,6 +1,7 @@
-"""The fit labels of a node: the requests that it can still align, and whether it should be filled.
+"""The *fit labels* of a Node: the requests that it can still align, and whether it should be filled.
 
-``keys`` describes each label, and ``affinity`` the terms that match them. An *arrival* is a pod that is on
+``keys`` describes each label, and ``affinity`` the node affinity that matches them: its *avoid* terms keep a
+pod off nodes that cannot align it, and its *pack* terms prefer fuller nodes. An *arrival* is a pod that is on
 its way to the node.
 """
 
@@ -98,10 +99,10 @@ def _pack_labels(view: NodeView, room: Room, devices: Sequence[ResourceName]) ->
 
 
 def _are_whole_devices(view: NodeView, resource: ResourceName) -> bool:
-    """Return whether each pod gets its own hardware. Packed shares would crowd one card while others idle.
+    """Return whether each pod gets its own hardware, and not a share of a card, such as a time slice.
 
-    Devices without a NUMA node mostly just grant access to one shared device, such as an RDMA port or
-    /dev/fuse.
+    Packing shares would crowd one card while others idle. Devices without a NUMA node mostly just grant
+    access to one shared device, such as an RDMA port or /dev/fuse.
     """
     located = view.located.get(resource, NOT_LOCATED)
     return (

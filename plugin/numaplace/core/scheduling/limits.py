@@ -12,6 +12,9 @@ So the *first* NUMA node, which has the most free resources, is described exactl
 are described by their maximum. With two NUMA nodes, no information is lost. With more, a request within the
 ``first`` limits still fits for certain, and a request that exceeds both the ``first`` and the ``other``
 limits certainly does not fit.
+
+The limits are published as Node labels (``core.scheduling.keys``). A node *splits* a pod if it puts a
+container on more NUMA nodes than the container needs.
 """
 
 from __future__ import annotations

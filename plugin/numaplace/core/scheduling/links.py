@@ -4,7 +4,8 @@ Suppose that one NUMA node has the linked pairs ``a b`` and ``c d``, the other h
 ``b`` and ``d`` are in use. Whether a pod with two GPUs gets a pair depends on the order of the choices:
 
 - *Links first.* The vendor's plugin chooses from the whole machine, and takes ``e f``. The node gives a pod
-  unlinked GPUs only when no pair is left. Its labels then say that it splits such a pod.
+  unlinked GPUs only when no pair is left. The node's labels (``core.scheduling.keys``) then say that it
+  cannot align such a pod.
 - *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, so the pod gets ``a c``. A
   label with a limit of one GPU would hide that four linked GPUs are free, and would rank the node as low as
   nodes that reject the pod. So the limits stay as they are, and the node only stops attracting pods for

@@ -1,6 +1,7 @@
 """Decides which containers get the marker resource (``names.MARKER``), by which numaplace steers them.
 
-The chart's ``_mutation.tpl`` has the same rule in CEL.
+The *marker* is a placeholder device. Its topology leads the kubelet to the NUMA nodes that numaplace has
+chosen (``core.steering``). The chart's ``_mutation.tpl`` has the same rule in CEL.
 """
 
 from __future__ import annotations

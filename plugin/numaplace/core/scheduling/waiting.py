@@ -1,9 +1,9 @@
-"""Whether a pod gains by waiting: the node would split it now, and would align it when empty.
+"""Whether a pod gains by staying Pending: the node would split it now, and would align it when empty.
 
-``core.state.misaligned`` defines a split container by the devices that it has. Here the same rule is applied
-before admission, to the requested amounts. The containers are placed in the kubelet's order, and each needs a
-*layout* with enough free resources. A layout names, for each of the container's resources, the NUMA nodes
-from which it may come without a split.
+A container is *split* if it is on more NUMA nodes than it needs. ``core.state.misaligned`` applies that rule
+to the devices that a container has. Here it is applied before admission, to the requested amounts. The
+containers are placed in the kubelet's order, and each needs a *layout* with enough free resources. A layout
+names, for each of the container's resources, the NUMA nodes from which it may come without a split.
 
 For example, on a node with 4 + 4 GPUs, a container with 2 GPUs has the layouts {0} and {1}, so it waits while
 each NUMA node has only one free GPU. A container with 6 GPUs needs both NUMA nodes anyway, and never waits.
@@ -102,7 +102,8 @@ def outlook_of(
 def claimed_outlook(pod: Pod, view: NodeView, claims: Claims) -> Outlook | None:
     """Return the obstacle if a container can be split, and DRA provides one of its extended resources.
 
-    The scheduler has allocated those devices before the binding, and a denial does not release them.
+    The scheduler has allocated those devices before the binding, and denying the binding does not release
+    them.
     """
     claimed = {name for name in claims.devices if not _is_located(view.snapshot, name)}
     if claimed.isdisjoint(pod.effective_limits):

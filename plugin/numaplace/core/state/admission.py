@@ -11,7 +11,8 @@ CPUs, then memory (``AddHintProvider``). Therefore:
 4. The kubelet does not call for a resource that the container already has.
 
 Several pods may appear at once, and init containers are not listed, so there may be several candidates. A
-*grant* is one of numaplace's responses to Allocate (``ledger``). The latest one helps to choose among them.
+*grant* is one of numaplace's responses to Allocate (``ledger``). The latest grant helps to choose among the
+candidates.
 """
 
 from __future__ import annotations

@@ -31,7 +31,8 @@ from numaplace.core.state.admission import (
 class Specs:
     """The specs of the node's pods that have not terminated, from the kubelet or the API server.
 
-    Terminated pods are also absent from the List (``ended_pods``), so an entry with such a name is a new pod.
+    Terminated pods are also absent from the List (``ended_pods``), so a List entry with the name of a
+    terminated pod is a new pod.
     """
 
     pods: Mapping[PodKey, Pod] = field(default_factory=dict)

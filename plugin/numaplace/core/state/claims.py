@@ -1,7 +1,8 @@
 """The node's devices from Dynamic Resource Allocation (DRA), and the containers that have claimed them.
 
-The kubelet's managers do not see these devices. The snapshot of ``NodeState`` leaves them out too, because it
-is used to predict the kubelet. Decisions and reports add them to it.
+The kubelet's managers do not see these devices. The snapshot of ``NodeState`` leaves them out too, because
+that snapshot is used to predict the kubelet. Placement decisions and reports add the devices with
+``Claims.counted_in``.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The figures by which operators compare a cluster before and after installing numaplace.
 
 The figures count GPUs with a near NIC, empty GPU nodes, and *split* containers, which use more NUMA nodes
-than they need.
+than they need. ``core.state.gpu_nics`` defines *near*, and a *team* of containers.
 
 The figures follow from the allocation state alone, so a daemon that only observes has them too. ``report``
 and ``assess`` add them up over the nodes. The dashboard computes them from metrics (``hack.dashboard.gain``).

@@ -6,7 +6,8 @@ by the absolute PCI distance would instead blame every pod on a machine whose NI
 or that has fewer NICs than GPUs.
 
 - A *team* is a pod's containers whose GPUs and NICs work together. It is usually a single container.
-- A *port* is a NIC's link, which all VFs of a PF share. A GPU with all its shares is one ``Port`` too.
+- A *port* is a NIC's link, which all VFs of a PF share. A GPU with all its time slices or partitions is one
+  ``Port`` too.
 - A NIC is *near* a GPU if the machine has no nearer NIC among the resources that the team requested.
 - A *rail* is a resource with a single card, such as ``rail0``. Within its own resource, that card would
   always be the nearest, so it is compared with the cards of all rails.

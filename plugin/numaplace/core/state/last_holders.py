@@ -1,8 +1,9 @@
-"""Tells a pod that a restarted kubelet lists again from a pod that got its devices from another plugin.
+"""Recognizes the pods that a restarted kubelet lists again, so that they do not look like new pods.
 
 A restarted kubelet serves PodResources before it has admitted its running pods again. So such a pod vanishes
-from one List, and returns in a later one with its old devices, without any Allocate call. That looks as if
-the kubelet had bypassed numaplace. The difference is that the same pod was the devices' last holder.
+from one PodResources List, and returns in a later List with its old devices, without any Allocate call. That
+looks as if the kubelet had called another plugin instead of numaplace. The difference is that the same pod
+was the devices' last holder.
 """
 
 from __future__ import annotations

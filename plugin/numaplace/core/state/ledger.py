@@ -214,7 +214,7 @@ class GrantLedger:
     def offered(
         self, resource: ResourceName, ids: Ids, *, listed: IdsByResource, now_seconds: float
     ) -> GrantLedger:
-        """Note that the kubelet offers these ids.
+        """Note that the kubelet offers these ids, that is, lists them as available in GetPreferredAllocation.
 
         They are free, even if they were ``listed`` or granted before.
 

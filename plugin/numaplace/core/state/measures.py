@@ -19,7 +19,8 @@ from numaplace.core.state.snapshot import Snapshot
 class Measures:
     """The measures of one node, or their mean over several simulated runs, which is why counts are floats.
 
-    ``gpus``, ``far``, ``sharing`` and ``far_nics`` are the sums of the fields of ``GpuNics``.
+    ``gpus``, ``far``, ``sharing`` and ``far_nics`` count the GPUs of pods with NICs, and their faults. They
+    are the sums of the fields of ``gpu_nics.GpuNics``.
     """
 
     rejected: float = 0

@@ -4,7 +4,7 @@ The kubelet removes an ended pod from its checkpoint only at the next admission,
 (``UpdateAllocatedDevices``). ``unlisted_devices`` recognizes such devices if a PodResources List has shown
 their pod. After a reboot, however, the kubelet rejects the node's pods before the daemon has listed them.
 Their devices would then look like those of init containers, and numaplace could not steer the first
-replacement pod.
+replacement pod (``core.steering``).
 """
 
 from __future__ import annotations

@@ -2,9 +2,7 @@
 
 A device is in use if the PodResources List shows it. It is also in use if numaplace has *granted* it, that
 is, returned it in an Allocate response, and no List shows it yet. However, a device is free if the kubelet is
-*offering* it, that is, names it as available in a GetPreferredAllocation call. Init containers are never
-listed (kubernetes/kubernetes#126765), so their devices are known only from grants. Only exclusive CPUs count,
-because the shared pool is not reported (kubernetes/kubernetes#102190).
+*offering* it, that is, names it as available in a GetPreferredAllocation call.
 
 Init containers are never listed (kubernetes/kubernetes#126765), so their devices are known only from grants.
 Only exclusive CPUs count, because the shared pool is not reported (kubernetes/kubernetes#102190).

@@ -21,7 +21,7 @@ from numaplace.core.state.list_change import ListChange
 
 
 def narrowed(ledger: GrantLedger, change: ListChange, specs: Callable[[], Specs]) -> GrantLedger:
-    """Return the ledger with the suspects of each unexplained grant updated from this List.
+    """Update the suspects of the grants whose pod is unknown, in the record of grants (``ledger``).
 
     The first List of a restarted kubelet is skipped, because it may not have all pods yet.
     """

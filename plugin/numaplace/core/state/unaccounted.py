@@ -17,7 +17,8 @@ from numaplace.core.state.pods_fingerprint import has_exclusive_resources
 def is_unaccounted(state: NodeState, specs: Specs) -> bool:
     """Return whether the node has such a pod. ``specs`` are those of the API server.
 
-    A pod whose List entry has been unchanged for a moment counts as complete, even if its spec requests more.
+    A pod whose entry in the PodResources List has been unchanged for a moment counts as complete, even if its
+    spec requests more.
     """
     listed = state.listed
     if listed.observation is None:

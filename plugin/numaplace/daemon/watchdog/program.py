@@ -5,8 +5,8 @@ holds the path of the *record*, an empty file whose modification time tells the 
 happened. ``STACKS`` is the descriptor of a pipe to which the daemon writes its threads' stacks on
 ``STACKS_SIGNAL``.
 
-If the daemon was attached to a vendor's device plugin when it was killed or crashed, the watchdog runs
-``recover``.
+If the daemon was attached to a vendor's device plugin (``core.attaching``) when it was killed or crashed, the
+watchdog runs ``recover``.
 
 This file runs in an interpreter of its own on every node. To stay small, it imports nothing of numaplace, and
 little of the standard library: ``json`` and ``threading`` alone would add 0.5 MiB.

@@ -1,8 +1,9 @@
 """``python -m numaplace.daemon.watchdog.recover DIRECTORY``: checks a killed daemon's plugins once.
 
-The daemon has left a record for each device plugin that it was attached to. Usually nothing has to be done.
-But if the plugin has just exited or restarted, a kubelet before 1.37 has the wrong devices
-(``core.attaching``). The next daemon would repair that, but the restart of its container can take minutes.
+The daemon has left a record for each device plugin that it was *attached* to, that is, whose resource it had
+registered as a newer endpoint. Usually nothing has to be done. But if the plugin has just exited or
+restarted, a kubelet before 1.37 has the wrong devices (``core.attaching``). The next daemon would repair
+that, but the restart of its container can take minutes.
 
 The watchdog runs this in a new process, so that it does not keep gRPC in its own memory. The module imports
 nothing of the daemon, and reads no configuration.

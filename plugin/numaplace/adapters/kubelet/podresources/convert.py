@@ -202,9 +202,9 @@ def _split(raw: bytes) -> list[bytes]:
 class AllocatableDecoder:
     """Decodes GetAllocatableResources responses. An unchanged capacity gives the same object as before.
 
-    While the daemon is attached to a vendor's plugin, it reads the capacity after each allocation, but the
-    capacity seldom changes. The kubelet sends one entry for each device, in a new order each time. Sorting
-    those entries as bytes costs a small part of decoding them.
+    While the daemon is attached to a vendor's plugin (``core.attaching``), it reads the capacity after each
+    allocation, but the capacity seldom changes. The kubelet sends one entry for each device, in a new order
+    each time. Sorting those entries as bytes costs a small part of decoding them.
     """
 
     def __init__(self) -> None:

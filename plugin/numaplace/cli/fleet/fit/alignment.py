@@ -50,7 +50,7 @@ class FleetAlignment:
         return bool(room.mask) and not room.leaving
 
     def doubts(self, node: str, request: Amounts) -> tuple[str, ...]:
-        """Return the reasons why a pod may be split on the node, although it has room."""
+        """Return the reasons why a pod may get more NUMA nodes than it needs, although the node has room."""
         found = self._fleet.node(node)
         return advise(found.state, found.view, request=request).doubts if found.state and found.view else ()
 

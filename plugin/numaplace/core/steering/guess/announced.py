@@ -1,6 +1,7 @@
 """Checks the published withheld set against pods that the API server has just bound to the node.
 
-The *withheld set* consists of the free devices that steering publishes without topology.
+The *withheld set* consists of the free devices that steering publishes without topology (``core.steering``).
+A resource is *steerable* if steering may change its published topology.
 """
 
 from __future__ import annotations

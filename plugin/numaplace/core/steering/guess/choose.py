@@ -3,8 +3,9 @@
 The *withheld set* consists of the free devices that are published without topology, so that the kubelet
 prefers other NUMA nodes. No possible request may be worse off for it (``prediction.harm``), and each known
 request must get the NUMA nodes that the strategy prefers. If no set achieves both, or nothing is gained, the
-decision gives the reason and withholds nothing. Requests that share a steerable resource are steered all
-together or not at all.
+decision gives the reason and withholds nothing. To withhold topology in this way is to *steer*
+(``core.steering``), and a resource is *steerable* if numaplace may do so for its devices. Requests that share
+a steerable resource are steered all together or not at all.
 
 Decisions that are each harmless can add up to a rejection: with pods of several sizes, one pod's placement
 determines the room for the next. So steering acts only if all pods have the same request, or if their

@@ -1,4 +1,8 @@
-"""Counts the resources of pods that match no known request. They are not available to the known requests."""
+"""Counts the resources of pods that match no known request.
+
+The *known requests* are those that the next pod is expected to have (``core.steering.guess``). The counted
+resources are not available to them.
+"""
 
 from __future__ import annotations
 

@@ -2,7 +2,8 @@
 
 Allocate does not name the container. The container holds the devices of this call (the *grant*), and perhaps
 those of an earlier call for the same pod (``core.state.admission``). The *withheld set*, that is, the free
-devices that steering publishes without topology, must be safe for each of these possibilities.
+devices that steering publishes without topology (``core.steering``), must be safe for each of these possible
+*holdings*.
 
 The container's NUMA affinity is already fixed, and its other devices are allocated right after the response.
 So the NUMA nodes of that affinity keep their true topology for the resources that the container may still

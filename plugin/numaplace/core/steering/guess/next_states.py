@@ -1,7 +1,8 @@
 """Predicts the node's possible states after the container under admission has all its resources.
 
-The kubelet allocates devices first, then exclusive CPUs, then memory. Topology that steering publishes during
-Allocate applies to the next admission, so it must be safe for the state after these steps.
+The kubelet allocates devices first, then exclusive CPUs, then memory. Topology that steering
+(``core.steering``) publishes during Allocate applies to the next admission, so it must be safe for the state
+after these steps.
 """
 
 from __future__ import annotations
@@ -32,9 +33,9 @@ def next_states(
     """Return the possible states once the container under admission has all that it requests.
 
     ``held`` counts the devices that it has so far, which ``state`` already includes. ``mask`` has their NUMA
-    nodes. Each known request with exactly these device counts gives one state. ``state`` itself comes last,
-    in case the admission fails. If no request matches, the result is empty, because the container's further
-    needs are unknown (``ManagersState.unsettled``).
+    nodes. Each of the expected ``requests`` with exactly these device counts gives one state. ``state``
+    itself comes last, in case the admission fails. If no request matches, the result is empty, because the
+    container's further needs are unknown (``ManagersState.unsettled``).
     """
     if node.cpu is None or node.memory is None:
         return ()

@@ -4,7 +4,8 @@ Such a container either determines the NUMA nodes of its pod's devices, or keeps
 does not show.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes.
+NUMA nodes. That is called *steering*, and a resource is *steerable* if numaplace may do so for its devices.
+Without the *gate*, a webhook that announces each pod, the next pod is unknown (``core.steering``).
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """The two moments at which steering without the gate decides: between admissions, and during Allocate.
 
 Each decision chooses the *withheld set*: the free devices that are published without topology, so that the
-kubelet prefers other NUMA nodes. A *grant* is the devices of one Allocate call.
+kubelet prefers other NUMA nodes. A *grant* is the devices of one Allocate call. ``core.steering`` describes
+steering and the gate.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class RequestsInForce:
     """The requests that may arrive.
 
     ``certain`` says that no other request can arrive. ``source`` says where the requests come from:
-    ``declared``, ``seen`` or ``none``.
+    ``declared`` in the configuration, ``seen`` on the node, or ``none``.
     """
 
     requests: tuple[Request, ...] = ()

@@ -114,7 +114,10 @@ class BridgeLearner:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _is_idle(self, name: ResourceName) -> bool:
-        """Return whether a new List shows that no pod with the resource is arriving, or has just arrived."""
+        """Return whether no pod with the resource is arriving or has just arrived.
+
+        This waits for a new PodResources List.
+        """
         services = self._services
         if services.config().kubelet.live_list:
             try:

@@ -1,7 +1,9 @@
 """The interface between the steering controller and its two modes, ``Turns`` and ``Guessing``.
 
-With the binding gate, ``Turns`` steers each announced pod. Without it, ``Guessing`` has to suit every pod
-that may arrive. Both *withhold* topology: they publish some free devices without their NUMA nodes.
+The *binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound. With the
+gate, ``Turns`` steers each announced pod. Without it, ``Guessing`` has to suit every pod that may arrive.
+Both *withhold* topology: they publish some free devices without their NUMA nodes, so that the kubelet chooses
+other NUMA nodes (``core.steering``). With *true topology*, nothing is withheld.
 """
 
 from __future__ import annotations
@@ -108,7 +110,7 @@ class Mode(ABC):
         return False
 
     def preference_requested(self, resource: ResourceName) -> bool:
-        """Note a GetPreferredAllocation call; return whether its decision needs a live List."""
+        """Note a GetPreferredAllocation call; return whether its decision needs a new PodResources List."""
         return True
 
     def preferred(self, granted: Granted) -> None:  # noqa: B027 - optional

@@ -1,16 +1,16 @@
 """Publishes a withheld set on all resources, and confirms that the kubelet has applied it.
 
-A *withheld set* names the NUMA nodes whose free devices are published without topology. When ListAndWatch has
-sent a device list, the kubelet has not necessarily applied it yet. The kubelet applies a resource's lists in
-order, and writes a checkpoint after each (``genericDeviceUpdateCallback``). After several lists in a short
-time, the kubelet can be behind. So the publisher then calls GetAllocatableResources, which shows the topology
-that the kubelet has.
+A *withheld set* names the NUMA nodes whose free devices are published without topology (``core.steering``).
+When ListAndWatch has sent a device list, the kubelet has not necessarily applied it yet. The kubelet applies
+a resource's lists in order, and writes a checkpoint after each (``genericDeviceUpdateCallback``). After
+several lists in a short time, the kubelet can be behind. So the publisher then calls GetAllocatableResources,
+which shows the topology that the kubelet has.
 
 That call would make each admission of a burst a third slower, so a single list is confirmed more cheaply.
 From GetPreferredAllocation until the response to Allocate, only a device list makes the kubelet write a
 checkpoint. A new checkpoint in that time is therefore the *receipt* for the list. If another plugin sends a
 list in the same milliseconds, its checkpoint is mistaken for the receipt. If a pod is misplaced as a result,
-the remaining plans of the burst are dropped.
+the plans for the remaining pods of the burst are dropped (``core.steering.queue``).
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Publisher:
         self.withheld: Withheld = NOTHING_WITHHELD
 
     def expose_all(self) -> None:
-        """Publish true topology at once. This does not wait until the kubelet has the device lists."""
+        """Publish all devices with their topology at once, without waiting for the kubelet."""
         self._changes += 1
         self._publish(NOTHING_WITHHELD)
 

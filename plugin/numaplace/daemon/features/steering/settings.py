@@ -1,7 +1,8 @@
 """Steering's settings, derived from the daemon's configuration.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes.
+NUMA nodes. That is called *steering* (``core.steering``). The *binding gate* is the webhook that announces a
+pod to its node's daemon before the pod is bound.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ class Settings:
     """Steering's settings.
 
     - ``on`` says whether steering is enabled.
-    - ``choice`` has the strategies and the declared requests.
+    - ``choice`` has the strategies and the configured requests.
     - ``kubelet_versions`` are the kubelet's minor versions on which to steer although they are not tested.
     - ``deadline_seconds`` bounds the time that steering adds to one Allocate call.
     - Steering stops while the latest PodResources List is older than ``stale_seconds``.
@@ -41,7 +42,7 @@ class Settings:
     live_list: bool = True
 
     def only_add_plugins_to(self, before: Settings) -> bool:
-        """Return whether the only change is that the relay has found further resources."""
+        """Return whether the only change is that numaplace has found further vendor plugins' resources."""
         known = before.choice.vendor_chooses
         without_them = replace(self, choice=replace(self.choice, vendor_chooses=known))
         return self.choice.vendor_chooses > known and without_them == before

@@ -1,4 +1,4 @@
-"""Steering's present state, for ``/steering`` and the metrics."""
+"""The present state of steering (``core.steering``), for ``/steering`` and the metrics."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ class SteeringStatus:
 
     The circuit breaker suspends steering after a pod was rejected while topology was withheld.
     ``held_off_seconds`` is the time until it closes, or ``None`` if it is closed. ``trips`` counts how often
-    it has opened. ``requests_source`` says where the possible requests come from: ``declared``, ``seen`` or
-    ``none``. ``quiet`` means that a PodResources List shows no pod under admission.
+    it has opened. ``requests_source`` says where the possible requests come from: ``declared`` in the
+    configuration, ``seen`` on the node, or ``none``. ``quiet`` means that a PodResources List shows no pod
+    under admission.
     """
 
     known: KnownKubelet

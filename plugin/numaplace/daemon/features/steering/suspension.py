@@ -1,9 +1,12 @@
 """Suspends steering after a kubelet restart, a stale List, or a rejection that steering may have caused.
 
+*Steering* publishes some free devices without topology, which is called *withholding* it (``core.steering``).
+A *List* is a response of the kubelet's PodResources API.
+
 A restarted kubelet admits its running pods again, and computes their hints from the published topology of the
-devices that they hold (``GetTopologyHints``). PodResources' List shows a pod only once the kubelet has
-received it from the API server, which can take long. Until then the pod's devices look free. If steering
-published them without topology, the kubelet would reject the running pod.
+devices that they hold (``GetTopologyHints``). A List shows a pod only once the kubelet has received it from
+the API server, which can take long. Until then the pod's devices look free. If steering published them
+without topology, the kubelet would reject the running pod.
 
 So steering waits until List shows every device in the kubelet's checkpoint. If the checkpoint cannot be read,
 it waits for every device that was in use before the restart. It does not wait for pods that have ended

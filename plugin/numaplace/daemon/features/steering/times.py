@@ -1,4 +1,4 @@
-"""Steering's timeouts and intervals."""
+"""Steering's timeouts and intervals. ``core.steering`` and ``core.steering.queue`` define the terms."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Steering with the binding gate, which announces each pod before it is bound."""
+"""Steering (``core.steering``) with the binding gate, a webhook that announces pods before binding."""

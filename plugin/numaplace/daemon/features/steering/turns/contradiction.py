@@ -15,9 +15,9 @@ class Contradiction:
     """Detects that the kubelet admits pods that the model rejects.
 
     That happens, for example, if a command-line flag sets the kubelet's policy, and the model was built from
-    the configuration file. The evidence is kept until the model changes. The binding gate may have to allow a
-    pod that the model rejects. Such a pod is watched for ``blame_seconds``, to see whether the kubelet admits
-    it.
+    the configuration file. The evidence is kept until the model changes. The binding gate, the webhook that
+    denies such pods (``core.steering``), may have to allow a pod that the model rejects. Such a pod is
+    watched for ``blame_seconds``, to see whether the kubelet admits it.
     """
 
     def __init__(self, controller: Controller) -> None:
@@ -27,7 +27,7 @@ class Contradiction:
         self._evidence = ""
 
     def announced(self, pod: Pod) -> None:
-        """Forget an earlier rejection of the pod, which gets a new verdict."""
+        """Forget an earlier predicted rejection of the pod, because its admission is predicted again."""
         self._rejected.pop(pod.key, None)
 
     def rejected(self, pod: Pod) -> None:

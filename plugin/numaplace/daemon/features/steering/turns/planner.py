@@ -1,6 +1,8 @@
 """Plans the admission of a pod that the binding gate has announced, and derives the verdict.
 
-``core.steering.turn`` makes the plan. This module supplies its inputs and its deadline.
+The *binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound. The
+*verdict* is the daemon's response: whether the pod may be bound. ``core.steering.turn`` makes the plan. This
+module supplies its inputs and its deadline.
 
 The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
@@ -85,8 +87,8 @@ class Planner:
         """Return the devices that the kubelet may hold at its next admission, and does not list."""
         state = self._context.state
         released = self._controller.suspension.released() if state.unlisted else {}
-        # A List that was requested just before an Allocate call may already show its devices, although the
-        # ledger still counts them as in flight.
+        # A List that was requested just before an Allocate call may already show that call's devices,
+        # although ``core.state.ledger`` still counts them as not listed yet.
         listed, granted = state.listed.devices.held, state.ledger.in_flight()
         unlisted = {}
         for name, ids in state.unlisted_or_in_flight().items():

@@ -1,7 +1,8 @@
-"""Remembers the pods that the kubelet has rejected after the model could not predict their admission.
+"""Remembers the uncertain pods that the kubelet has rejected.
 
-Such a pod is a *precedent* (``core.steering.precedent``): the binding gate denies further pods with the same
-requests.
+The *binding gate*, a webhook, asks the daemon whether a pod may be bound. A pod is *uncertain* if the daemon
+has not predicted its admission for certain. If the kubelet rejects an uncertain pod, that pod becomes a
+*precedent* (``core.steering.precedent``): the gate denies further pods with the same requests.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
 NUMA nodes.
@@ -26,7 +27,7 @@ A pod that arrives during a burst is compared with all of them.
 
 
 class Precedents:
-    """Only pods with an uncertain verdict become precedents. That includes pods that passed unchecked.
+    """Only uncertain pods become precedents. That includes pods that were bound without a prediction.
 
     The rejections of other pods have transient causes, such as a plugin's restart.
     """
@@ -37,7 +38,7 @@ class Precedents:
         self._precedents: deque[Precedent] = deque(maxlen=MAX_PRECEDENTS)
 
     def announced(self, pod: Pod) -> None:
-        """Note a pod that the gate may bind. Its verdict is uncertain, unless ``answered`` says otherwise."""
+        """Note a pod that the gate may bind. The pod is uncertain, unless ``answered`` says otherwise."""
         self._uncertain.put(pod.uid, pod)
 
     def answered(self, pod: Pod, turn: Turn) -> None:

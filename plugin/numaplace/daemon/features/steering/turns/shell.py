@@ -35,7 +35,8 @@ LOOKUPS_AT_ONCE = 4
 class Shell:
     """Does the I/O for ``queue``, which makes all decisions.
 
-    ``responses`` has a future for each pod whose request from the gate still waits for its verdict.
+    ``responses`` has a future for each pod whose request from the gate still waits for its *verdict*, the
+    response that says whether the pod may be bound.
     """
 
     def __init__(self, controller: Controller, planner: Planner, report: TurnReport) -> None:

@@ -1,6 +1,8 @@
 """Remembers the running pods that were not steered, if an operator has to act to remove the cause.
 
-A pod's *turn* lasts from the daemon's response to the binding gate until the pod's admission.
+To *steer* a pod is to lead the kubelet to the NUMA nodes that the strategy prefers (``core.steering``). The
+*binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound. A pod's
+*turn* lasts from the daemon's response to the binding gate until the pod's admission.
 """
 
 from __future__ import annotations
