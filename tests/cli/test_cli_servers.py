@@ -65,7 +65,8 @@ def test_only_the_kubelet_alone_has_faults(server):
     assert {tuple(one[key] for key in ("gpusWithNics", *FAULTS)) for one in others} == {(gpus, 0, 0, 0)}
     text = run(*command)
     assert "A NEAR NIC" in text
-    assert text.count(f" 0 of {gpus} ") >= 2 * len(others)
+    rows = 3  # pack, spread and NRI. The JSON has further settings.
+    assert text.count(f" 0 of {gpus} ") >= 2 * rows
     assert "(split)" not in text
     assert "a split alone matters little" in text
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from numaplace.api.steering import GateUse, Steering
+from numaplace.api.steering import GateUse, Steering, UnsteeredPods
 from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.checks.turns import turns
 from numaplace.doctor.facts import DaemonFact
@@ -39,7 +39,8 @@ async def test_the_daemon_s_counts_are_judged(patient):
     assert "turns-overdue" in said(requests=3, overdue=3)
     assert said(denied_pods=("team/wide",)) == {"pods-denied": "team/wide"}
     assert said(ignored_waits=("team/a (why)",)) == {"wait-ignored": "team/a (why)"}
-    assert said(unmarked=("team/a", "team/b")) == {"pods-without-marker": "team/a, team/b"}
+    unmarked = UnsteeredPods("nothing-steerable", pods=("team/a", "team/b"))
+    assert said(unsteered=(unmarked,)) == {"pods-without-marker": "team/a, team/b"}
     assert said(marked_init_containers=("team/early",)) == {"marker-in-init-container": "team/early"}
     steering = Steering("auto", gate=GateUse(contradiction="pod team/wide runs"))
     found = turns(replace(facts, daemon=DaemonFact("", steering=steering)))
