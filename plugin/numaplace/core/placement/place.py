@@ -88,9 +88,10 @@ def place(request: DeviceRequest, context: PlacementContext) -> Placement:
     placer = partial(_Placer, request, context, available=available, must_include=must_include)
     placement = placer(sets={}).best()
     located, groups = context.located, context.located.direct_links
-    # If the vendor plugin would overrule these GPUs, choose again among the best-linked sets. Bridges that
-    # form no tier in ``core.model.links`` are skipped: they are only NUMA nodes that were mistaken for
-    # bridges.
+    # If the vendor plugin would overrule these GPUs, choose again among the best-linked sets.
+    # numaplace infers the bridges from the plugin's responses, so it can mistake the GPUs of a NUMA node for
+    # a bridge. ``links.tiers`` omits such groups. If it is empty, and there are no XGMI hives (AMD's
+    # equivalent of bridges), the first placement stands.
     if context.links_first and groups and (located.hives or located.links.tiers):
         if request.strict_mask:
             aligned = (one for one in available if index.mask.get(one, 0) & request.strict_mask)

@@ -31,8 +31,8 @@ class ResourceSteering(Protocol):
     def acts(self) -> bool:
         """Whether Allocate must await ``deliver_next`` before it responds.
 
-        That method sends the device lists for the next admission. Otherwise it is enough to report the
-        allocation with ``granted`` after the response.
+        That method sends the device lists for the next admission. If this property is false, Allocate
+        responds first, and then reports the allocation with ``granted``.
         """
 
     def preference_requested(self, resource: ResourceName) -> bool:

@@ -36,9 +36,11 @@ class _Node:
 class ReplicaNodes:
     """The nodes that have free GPUs, and whose used GPUs all belong to replicas.
 
-    The node affinity ``pack`` prefers nodes that are already in use, but does not move a running pod. So a
-    node counts even if all its replicas have that affinity, provided that moving replicas could free some
-    node. Shared GPUs, such as time slices, are ignored, because they are not packed. GPUs from DRA claims are
+    Such a node is reported if one of its replicas lacks the node affinity ``pack``, which prefers nodes that
+    are already in use. That affinity does not move running pods. So the node is also reported if moving
+    replicas could empty at least one node with the same GPU resources.
+
+    Shared GPUs, such as time slices, are ignored, because they are not packed. GPUs from DRA claims are
     ignored too, because ``numaplace fit`` makes no plans for claims.
 
     ``text`` only reports these nodes, and refers the user to ``fit``. A daemon does not know the selectors,

@@ -42,8 +42,9 @@ def chart_values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
         values["config"] = {"nri": {"mode": "exclusive"}}
     if group.ignores_sockets:
         values.setdefault("config", {})["preferClosestNUMANodes"] = True
-    # In a mixed cluster (see ``replay.Redirection``), these values turn the chart's redirection off. So set
-    # them only if some resource is not served yet, or they would end a redirection that already works.
+    # In a mixed cluster (see ``replay.Redirection``), the ``relay`` values turn the chart's redirection off,
+    # which would end a redirection that already works. So in such a cluster, set them only if numaplace could
+    # choose the devices of a vendor's resource, but does not yet (``unserved``).
     if group.vendors and (group.unserved or not redirection.mixed):
         values["relay"] = {"vendors": list(redirection.vendors)}
         if redirection.mixed:
