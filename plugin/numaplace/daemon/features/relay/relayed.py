@@ -144,7 +144,7 @@ class RelayedResource:
 
     @property
     def expired(self) -> bool:
-        """Whether no plugin listens, and the last registration or connection is older than ``times.expiry``."""
+        """Whether no plugin listens, and ``times.expiry`` has passed since one was last in contact."""
         if self.connected or self.attached:
             return False
         since = max(self._registered_at, self._away_at or -math.inf)
