@@ -40,7 +40,7 @@ from numaplace.metrics.nri import PINNED, Inactive
 from prometheus_client.parser import text_string_to_metric_families
 
 GPU, VF = ResourceName("nvidia.com/gpu"), ResourceName("intel.com/sriov_vf")
-JOB = "numa/np-numaplace"
+JOB = "monitoring/np-numaplace"
 FROM_PROMETHEUS = {"job", "node"}
 """Labels that the chart's monitors give each series."""
 

@@ -23,7 +23,7 @@ TESTS = read_yaml((CASES / "alerts.yaml").read_text())
 TEAM = {"team": "nodes"}
 # Of Prometheus itself.
 UP = "up"
-GATE_UP = {'up{job="numa/np-numaplace-gate",pod="g"}': "1x200"}
+GATE_UP = {'up{job="monitoring/np-numaplace-gate",pod="g"}': "1x200"}
 
 
 @cache
@@ -150,7 +150,7 @@ def test_a_test_that_should_fail_does(tmp_path: Path) -> None:
 
 
 # Another node, whose daemon is there.
-ALWAYS = {'up{job="numa/np-numaplace",node="n9",pod="z"}': "1x80"}
+ALWAYS = {'up{job="monitoring/np-numaplace",node="n9",pod="z"}': "1x80"}
 
 
 def test_every_alert_has_a_test() -> None:

@@ -677,8 +677,8 @@ def test_notes_say_what_to_mount_per_daemonset_and_nothing_without_a_relay() -> 
 
 PAGE = (ROOT / "docs/install.md").read_text()
 BLOCKS = [textwrap.dedent(block) for block in re.findall(r"^ *```yaml\n(.*?)^ *```$", PAGE, re.M | re.S)]
-USERS = "".join((ROOT / f"docs/{name}.md").read_text() for name in ("gpu-operator", "dpdk"))
-BLOCKS += re.findall(r"^```yaml\n(goal:.*?)^```$", USERS, re.M | re.S)
+STORIES = (ROOT / "docs/steering.md").read_text()
+BLOCKS += re.findall(r"^```yaml\n((?:goal|config):.*?)^```$", STORIES, re.M | re.S)
 
 
 @pytest.mark.parametrize("number", range(len(BLOCKS)))

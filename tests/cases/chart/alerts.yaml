@@ -1,7 +1,7 @@
 # What each alert of values/everything.yaml waits for, in series as Prometheus's own tests have them, one sample a
 # minute. Nothing at all fires at `quiet`, and at `fires` exactly one alert with these labels does.
 - alert: NumaplaceDown
-  series: {'up{job="numa/np-numaplace",node="n1",pod="a"}': "1x4 0x20"}
+  series: {'up{job="monitoring/np-numaplace",node="n1",pod="a"}': "1x4 0x20"}
   quiet: 8m
   fires: 11m
   labels: {node: n1, severity: critical}
@@ -11,7 +11,7 @@
   quiet: 14m
   fires: 16m
   labels: {severity: warning}
-  labelsOfExpression: {job: numa/np-numaplace}
+  labelsOfExpression: {job: monitoring/np-numaplace}
   summary: Prometheus finds no numaplace daemon on any node
 - alert: NumaplaceNotRegistered
   series: {'numaplace_registered{node="n1",resource="nvidia.com/gpu",pod="a"}': "1x5 0x20"}
@@ -186,8 +186,8 @@
   summary: 4 devices of nvidia.com/gpu are free on n1, but not on one NUMA node
 - alert: NumaplaceGateDown
   series:
-    'up{job="numa/np-numaplace-gate",pod="a"}': "0x40"
-    'up{job="numa/np-numaplace-gate",pod="b"}': "1x9 0x30"
+    'up{job="monitoring/np-numaplace-gate",pod="a"}': "0x40"
+    'up{job="monitoring/np-numaplace-gate",pod="b"}': "1x9 0x30"
   quiet: 14m
   fires: 16m
   labels: {severity: warning}
