@@ -24,6 +24,10 @@ version = 4
 root = "{folder}/root"
 state = "{state}"
 
+[timeouts]
+  # On a busy machine, a shim can need more than the default of two seconds. ctr would then fail.
+  'io.containerd.timeout.task.state' = "30s"
+
 [plugins.'io.containerd.cri.v1.images']
   snapshotter = "{snapshotter}"
   [plugins.'io.containerd.cri.v1.images'.pinned_images]
