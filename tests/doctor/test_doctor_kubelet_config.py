@@ -265,7 +265,7 @@ async def test_a_file_that_the_running_kubelet_does_not_have(running: Patient) -
     """PodResources of this kubelet shows no CPUs, so its CPU manager is not static."""
     running.kubelet_file(cpuManagerPolicy="static", reservedSystemCPUs="0")
     report = await running.examine()
-    found = report.warning("kubelet-config", "running-policy-differs", "cpuManagerPolicy", "shows none")
+    found = report.warning("kubelet-config", "running-policy-differs", "cpuManagerPolicy", "not static")
     assert "restart the kubelet" in found.advice
 
 
