@@ -1,8 +1,8 @@
-"""The node's bound pods, as needed for the fingerprint of pods in its NodeResourceTopology object.
+"""Keeps the facts about each pod of this node that are needed to compute the pod fingerprint.
 
-A scheduler computes the same fingerprint to check which pods the object accounts for
-(``core.state.pods_fingerprint``). It counts every pod that has begun to run and still exists, even if the pod
-has terminated.
+The *pod fingerprint* is a hash of the node's pods, and is published in the node's NodeResourceTopology object
+(``core.state.pods_fingerprint``). A scheduler computes the same hash, to check which pods the object accounts
+for. The scheduler counts every pod that has begun to run and still exists, even if the pod has terminated.
 """
 
 from __future__ import annotations
@@ -27,7 +27,11 @@ class BoundPod:
 
 
 def bound_pod(known: KnownPod, before: BoundPod | None) -> BoundPod:
-    """Convert a pod. If ``before`` is an earlier version of the same pod, its spec is not parsed again."""
+    """Convert a pod to a ``BoundPod``.
+
+    If ``before`` is an earlier version of the same pod, its requests are reused, and the spec is not parsed
+    again.
+    """
     if before is not None and before.uid == known.uid:
         return BoundPod(known.uid, known.pending, before.exclusive)
     pod = known.read()

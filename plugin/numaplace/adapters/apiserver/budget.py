@@ -3,8 +3,9 @@
 A limit is needed because tenants and drivers decide how many objects there are, and how large they are.
 
 Each kind of object has its own share of the budget, so that no kind can displace another. An object that does
-not fit into its share is dropped, whether it comes from a list or from a watch. While a new list is read, its
-objects are counted separately from those that it will replace.
+not fit into its share is dropped, whether it comes from a list or from a watch. While a new list is read from
+the API server, the new objects have a budget of their own. They do not compete with the old objects that they
+will replace.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ MAX_DROPPED = 10_000
 
 
 class Budget:
-    """The estimated bytes of one store's objects, by key."""
+    """Tracks the estimated size of each object in one cache, and decides whether a further object fits."""
 
     def __init__(self) -> None:
         self._kept: dict[Hashable, tuple[Share, int]] = {}
@@ -57,7 +58,7 @@ class Budget:
 
     @property
     def dropped(self) -> int:
-        """The number of objects that exist and are not kept."""
+        """The number of objects that exist at the API server, but were dropped here."""
         return len(self._dropped)
 
     def take(self, key: Hashable, share: Share, size_bytes: int) -> bool:

@@ -1,8 +1,8 @@
 """Requests to the API server: ``request`` for get, list, create, update and patch, ``lines`` for a watch.
 
-The asyncio client of the ``kubernetes`` package sends them (``adapters.apiserver.library``). It is imported
-in a thread at the first request, so this module is cheap to import. If the server closes a connection without
-a response, a request that is safe to repeat is sent once more; a POST or PATCH is not.
+The asyncio client of the ``kubernetes`` package sends the requests (``adapters.apiserver.library``). That
+package is imported in a thread at the first request, so this module is cheap to import. If the server closes
+a connection without a response, a request that is safe to repeat is sent once more; a POST or PATCH is not.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _LIBRARY = "numaplace.adapters.apiserver.library"
 
 
 def retry_after_seconds(error: PeerError) -> float:
-    """Return the delay that the server requested. Callers add their back-off, which has jitter."""
+    """Return the delay that the server requested. Callers add their own random back-off to it."""
     return error.retry_after_seconds if isinstance(error, StatusError) else 0.0
 
 

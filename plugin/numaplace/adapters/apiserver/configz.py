@@ -1,4 +1,4 @@
-"""Reads a Node's UID and parts of its status from the API server, and the kubelet's ``/configz``."""
+"""Reads the running kubelet's configuration (``/configz``), and a Node's UID and parts of its status."""
 
 from __future__ import annotations
 
@@ -108,8 +108,8 @@ async def fetch_configz(
     fallback is the API server's proxy, which needs ``nodes/proxy``. With ``verified``, the kubelet's port
     must present a certificate that the cluster's CA has signed.
 
-    Raises ``PeerError`` if both attempts fail. If the kubelet's port was tried, its error is raised instead
-    of the proxy's.
+    Raises ``PeerError`` if both attempts fail. The error is the one from the kubelet's port, or the one from
+    the proxy if the port was not tried.
     """
     url, failure = "", None
     try:
@@ -148,8 +148,8 @@ async def _from_port(url: str, credentials: Credentials, *, verified: bool) -> M
     """Read ``/configz`` from the kubelet's own port.
 
     The certificate is always checked first. Unless ``verified`` is set, a certificate from an unknown issuer
-    is then accepted, because kubelets often sign their own. A certificate that the cluster's CA has signed
-    for another address is never accepted.
+    is then accepted, because kubelets often have self-signed certificates. A certificate that the cluster's
+    CA has signed for another address is never accepted.
     """
 
     async def get(*, verify: bool) -> Mapping[str, Any]:

@@ -27,10 +27,16 @@ from numaplace.util.errors import PeerError
 TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=10.0)
 
 MAX_FRAMING_BYTES = 32 * 1024
-"""The most consecutive bytes that are not body: headers, interim responses, chunk extensions or trailers."""
+"""The limit on how many bytes may arrive in a row without any byte of the response's body.
+
+Such bytes are headers, interim responses, chunk extensions or trailers.
+"""
 
 MIN_CHUNK_BYTES = 256
-"""A shorter chunk of a body counts as this long. Many tiny chunks need little memory, but much time."""
+"""Each chunk of a body counts as at least this many bytes against the size limit.
+
+The reason is that many tiny chunks need little memory, but take a long time to read.
+"""
 
 _KEEPALIVE = {"TCP_KEEPIDLE": 30, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 3}
 """TCP keep-alive settings, which detect a lost server after a minute, even during a silent watch."""
@@ -157,9 +163,10 @@ async def read_body(response: aiohttp.ClientResponse, *, limit_bytes: int) -> by
 
 
 class Lines:
-    """Iterates over the non-empty lines of a response, and stops after ``silence_seconds`` without one.
+    """Iterates over the non-empty lines of a response, until the response ends or goes silent.
 
-    Silence is not an error. A dead server is detected by TCP keep-alive instead.
+    The iteration stops if no line arrives for ``silence_seconds``. That is not an error. A dead server is
+    detected by TCP keep-alive instead.
     """
 
     def __init__(self, response: aiohttp.ClientResponse, silence_seconds: float, *, limit_bytes: int) -> None:

@@ -1,8 +1,8 @@
 """Finds the credentials for the API server: the pod's service account, or the files in ``$KUBECONFIG``.
 
-The ``kubernetes`` package reads them (``adapters.apiserver.library``), but finding them does not import it.
-``~/.kube/config`` is never read, so that a daemon that is tried out on a laptop does not call the user's
-cluster.
+The ``kubernetes`` package reads the credentials (``adapters.apiserver.library``). That package is imported
+only when the credentials are first used. ``~/.kube/config`` is never read, so that a daemon that is tried out
+on a laptop does not call the user's cluster.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ MAX_TOKEN_BYTES = 64 * 1024
 EXPIRY_MARGIN_SECONDS = 120.0
 """A credential plugin is run again this long before its result expires.
 
-The margin is needed because a session keeps using the credentials for a minute.
+The margin is needed because the API client keeps using the credentials for a minute after it has loaded them.
 """
 
 
@@ -47,7 +47,10 @@ class Credentials:
     server: str
     source: str
     in_pod = False
-    """Whether these are a service account's credentials. A kubeconfig may hold an administrator's."""
+    """Whether the credentials belong to the pod's service account.
+
+    Otherwise they come from a kubeconfig, and may be an administrator's credentials.
+    """
 
     def _load(self) -> Any:
         raise NotImplementedError

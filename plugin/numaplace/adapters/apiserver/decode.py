@@ -21,7 +21,8 @@ def decode(text: bytes | bytearray | msgspec.Raw, into: type[T]) -> T:
 def only_keys(keys: Iterable[str]) -> type[msgspec.Struct]:
     """Return a type for labels or annotations that decodes these keys, and skips all others.
 
-    A pod may have 45,000 annotations. ``entries_of`` returns the keys that were found.
+    Skipping saves time and memory, because a pod may have as many as 45,000 annotations. ``entries_of``
+    returns the keys that were found.
     """
     names = {f"key{number}": key for number, key in enumerate(keys)}
     fields = [(name, str | None, None) for name in names]

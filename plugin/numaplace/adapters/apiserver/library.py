@@ -1,7 +1,7 @@
-"""The only module that imports the ``kubernetes`` package, for its configuration loaders and asyncio client.
+"""Wraps the configuration loaders and the asyncio client of the ``kubernetes`` package.
 
-The package's model classes are not used. Importing it takes 26 MiB and 0.4 s, so
-``adapters.apiserver.client`` imports this module in a thread, at the first request.
+No other module imports that package, and its model classes are not used. Importing the package takes 26 MiB
+and 0.4 s, so ``adapters.apiserver.client`` imports this module in a thread, at the first request.
 """
 
 from __future__ import annotations

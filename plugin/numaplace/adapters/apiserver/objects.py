@@ -1,8 +1,8 @@
 """Decodes the API server's JSON for pods, lists and watch events, and skips the fields that are not needed.
 
 Managed fields, environment variables and volumes make up most of a pod's JSON. ``msgspec`` skips them in one
-pass, without creating objects. The spec is kept as raw text, and parsed only on demand: most events change
-only the status, and of a terminated pod usually only the name matters.
+pass, without creating objects. The spec is kept as raw text, and is parsed only on demand. That saves work,
+because most events change only the status, and because usually only the name of a terminated pod is needed.
 """
 
 from __future__ import annotations
@@ -253,7 +253,8 @@ class KnownPod:
     - ``generated_claims`` and ``extended_claim`` are the status fields that name its ResourceClaims.
     - ``resizing`` is the pod's status while a resize is pending, and ``None`` otherwise.
     - ``is_replica`` is true if the pod belongs to a long-running service (``core.scheduling.choice``).
-    - ``is_packed`` is true if the pod's labels select or record the node affinity ``pack``.
+    - ``is_packed`` is true if the pod's labels show that it asks for, or was given, the node affinity
+      ``pack`` (``core.scheduling.choice``).
     """
 
     uid: PodUid
@@ -295,7 +296,8 @@ class KnownPod:
     def redirected(self) -> bool:
         """Whether this is a device plugin that was redirected to register with numaplace.
 
-        The redirection is a hostPath volume or the variable KUBELET_SOCKET.
+        Such a plugin registers with numaplace instead of the kubelet. Either a hostPath volume or the
+        environment variable KUBELET_SOCKET points it to numaplace's socket.
         """
         if not _REDIRECTION.search(memoryview(self.spec)):
             return False

@@ -44,7 +44,7 @@ class Refused:
 class _Content:
     """The content of a ``PodStore``, by namespace and name.
 
-    - ``active`` has the UID of each active pod, with a hash of its spec.
+    - ``active`` has the UID of each pod that has not terminated, with a hash of its spec.
     - ``ended`` has the UID of each terminated pod.
     - ``pods`` has the parsed specs of the active pods, as far as they fit into the memory budget.
     - ``initialized`` are the pods whose init containers have finished.
@@ -67,7 +67,11 @@ class _Content:
         return self.active[key][0] if key in self.active else self.ended.get(key)
 
     def put(self, known: KnownPod, before: _Content) -> None:
-        """Store a pod if it fits into the budget. If ``before`` has the same spec, it is not parsed again."""
+        """Store a pod if it fits into the memory budget.
+
+        ``before`` is the store's previous content. If it has the pod with the same spec, the spec is not
+        parsed again.
+        """
         key = known.key
         bound = bound_pod(known, before.bound.get(key)) if self.tracks_bound else None
         identity = None if known.terminal else (known.uid, known.digest)
@@ -180,12 +184,12 @@ class PodStore:
 
     @property
     def redirected(self) -> int:
-        """The number of device plugins' pods that register with numaplace."""
+        """The number of device plugin pods that register with numaplace instead of the kubelet."""
         return len(self._content.redirected)
 
     @property
     def dropped(self) -> int:
-        """The number of pods that are beyond the budget, or whose spec is oversized or invalid."""
+        """The number of pods that exceed the memory budget, or whose spec is oversized or invalid."""
         return self._content.entries.dropped + self._content.specs.dropped
 
     async def arrived(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None:

@@ -38,8 +38,9 @@ class Limits:
     - ``body_bytes`` limits a response, and ``line_bytes`` one event of a watch. etcd stores objects of up to
       1.5 MiB, and their JSON is longer.
     - ``refusal_bytes`` and ``refusal_seconds`` limit the reading of an error response's body.
-    - ``idle_seconds`` is how long a connection is kept without a request. A burst of requests shares one
-      connection, but thousands of nodes must not each hold an idle one.
+    - ``idle_seconds`` is how long a connection is kept without a request. It is long enough for a burst of
+      requests to share one connection. It is short so that thousands of nodes do not each keep an idle
+      connection open.
     - ``renew_seconds`` is the time after which the token and certificates are read again, as in client-go.
     """
 

@@ -2,8 +2,8 @@
 
 A node may send ``BURST`` Events at once, and then one every ``REFILL_SECONDS``. So a burst of pods gets its
 Events, but a crash loop does not flood the API server. An Event that cannot be sent is retried with a
-back-off, and dropped when it is too old. Little is lost then, because the log has the same information and
-more.
+back-off, and dropped when it is too old. Little is lost then, because the daemon's log also has the
+information.
 """
 
 from __future__ import annotations
@@ -29,7 +29,10 @@ FIRST_PAUSE_SECONDS: Final = 1.0
 LONGEST_PAUSE_SECONDS: Final = 60.0
 
 REFUSALS: Final = 3
-"""This many consecutive 403 responses are retried, because a new API server has not loaded its roles yet."""
+"""How many consecutive 403 responses are retried.
+
+An API server that has just started responds with 403 until it has loaded its RBAC roles.
+"""
 
 SENT, DUPLICATE, FAILED, DROPPED = "sent", "duplicate", "failed", "dropped"
 _FORBIDDEN = "403"
@@ -53,8 +56,9 @@ class SenderClocks:
 class EventSender:
     """Sends the queued notes as Events while ``run`` is running.
 
-    ``counted`` receives the result for each note: ``sent``, ``duplicate``, ``failed`` or ``dropped``.
-    ``failed`` receives the errors of failed attempts.
+    A ``Note`` is the content of one Event. The callback ``counted`` receives the result for each note, which
+    is "sent", "duplicate", "failed" or "dropped". The callback ``failed`` receives the errors of failed
+    attempts.
     """
 
     def __init__(

@@ -1,17 +1,17 @@
 """Lists and then watches a selection of objects, as client-go's Reflector does.
 
 - The first list may come from the server's cache (``resourceVersion=0``), so that 5,000 nodes that start at
-  once do not all reach etcd. After 410 Gone, the list is a consistent read, because the cache may be the part
-  that is too old.
+  once do not all reach etcd. After 410 Gone, the next list bypasses the cache, because the cache itself may
+  be out of date.
 - The cache may ignore the requested limit, and respond with all objects at once. If that response is too
   large, the list is requested again from etcd, page by page.
-- A watch resumes from its last event or bookmark. 410 Gone causes a new list. So do several consecutive
-  watches that deliver nothing, because a server may be unable to serve a version without responding with 410,
-  for example after etcd was restored.
-- The pause grows after each failure, and has jitter, so that the nodes of a cluster do not all reconnect at
-  once. The pauses are longest if a permission is missing or the API is not served. A single 401 or 403 does
-  not count as a missing permission, because a server that has just started rejects all clients until it has
-  loaded its roles.
+- A watch resumes from its last event or bookmark. 410 Gone causes a new list. Several consecutive watches
+  that deliver nothing also cause a new list. The reason is that a server does not always respond with 410
+  when it cannot serve a resource version, for example after etcd was restored.
+- The pause between attempts grows after each failure, and has jitter, so that the nodes of a cluster do not
+  all reconnect at once. The pauses are longest if a permission is missing or the API is not served. A single
+  401 or 403 does not count as a missing permission, because a server that has just started rejects all
+  clients until it has loaded its roles.
 """
 
 from __future__ import annotations
@@ -49,7 +49,8 @@ _NOT_ABOUT_THE_VERSION = NOT_PERMITTED | {UNAVAILABLE, "429", "CREDENTIALS"}
 REST = 4.0
 """After each event, the watch sleeps for this multiple of the CPU time that the event took.
 
-Using the elapsed time instead would slow the watch down on a busy node.
+That leaves the event loop free for other work. CPU time is measured instead of elapsed time, because elapsed
+time would make the watch sleep too long on a busy node.
 """
 
 MAX_PAGE_BYTES = 16 << 20
@@ -227,8 +228,8 @@ class Watch(Generic[T]):
                     self._observer.failed(error)
             if self._empty_watches >= MAX_EMPTY_WATCHES:
                 self._version, self._from_cache = "", False
-            # Reset the back-off only if the attempt lasted longer than the longest pause. So if the server
-            # ends each watch at once, the pauses grow just as if it rejected them.
+            # Reset the back-off only if the attempt lasted longer than the longest pause. So the pauses also
+            # grow if the server accepts each watch, but ends it at once.
             if clock() - began > times.longest_pause:
                 backoff.reset()
             if resumed and code == GONE:

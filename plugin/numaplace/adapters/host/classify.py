@@ -1,6 +1,6 @@
 """Finds out from sysfs whether each resource is a GPU or a NIC, and where its devices are on the PCI bus.
 
-The daemon and ``doctor`` both use this, so that they agree.
+The daemon and the command ``numaplace doctor`` both use this module, so that they get the same results.
 """
 
 from __future__ import annotations

@@ -75,7 +75,8 @@ def _first(groups: Iterable[Path], name: str) -> str:
 def _unless_inherited(group: Path, name: str) -> str:
     """Return a cpuset on cgroup v1, or an empty string if it equals the parent's.
 
-    On v1, a cgroup whose cpuset was never set has a copy of its parent's.
+    On v1, a cgroup whose cpuset was never set has a copy of its parent's cpuset. So an equal cpuset counts as
+    not set.
     """
     text = read_text(group / name)
     return text if text != read_text(group.parent / name) else ""

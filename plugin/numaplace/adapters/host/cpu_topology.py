@@ -1,8 +1,9 @@
 """Reads the sockets, cores and last-level caches of the host's CPUs, as the kubelet gets them from cAdvisor.
 
 This reimplements cAdvisor's ``utils/sysinfo`` (``GetNodesInfo``, ``getCoresInfo``, ``addCacheInfo``) and
-``machine`` (``GetSockets``), and the kubelet's ``cpumanager/topology`` (``Discover``). It includes their
-quirks, because predictions need the kubelet's view of the machine, even where that view is wrong.
+``machine`` (``GetSockets``), and the kubelet's ``cpumanager/topology`` (``Discover``). This module copies
+their quirks. To predict the kubelet's decisions, numaplace needs the kubelet's view of the machine, even
+where that view is wrong.
 """
 
 from __future__ import annotations
@@ -45,8 +46,8 @@ class _Cache:
 def read_cpu_topology(sysfs: Path, *, procfs: Path | None = None) -> CpuTopology | None:
     """Return the topology of the online CPUs; ``None`` if a kubelet would find none. Never raises.
 
-    If ``sysfs`` has no NUMA nodes, each socket counts as one, as it does for the kubelet. The number of
-    sockets comes from ``cpuinfo`` in ``procfs`` if that file has socket ids, and otherwise from ``sysfs``.
+    If ``sysfs`` has no NUMA nodes, each socket counts as a NUMA node, as it does for the kubelet. The number
+    of sockets comes from ``cpuinfo`` in ``procfs`` if that file has socket ids, and otherwise from ``sysfs``.
     """
     system = sysfs / "devices/system"
     cpuinfo = "" if procfs is None else read_text(procfs / "cpuinfo")

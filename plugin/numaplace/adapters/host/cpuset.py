@@ -1,6 +1,7 @@
 """Reads the cpuset of the parent cgroup of all pods.
 
-On cgroup v1, a container does not start if its cpuset exceeds this one.
+On cgroup v1, a container does not start if its cpuset has a CPU or a NUMA node that the parent's cpuset
+lacks.
 """
 
 from __future__ import annotations
@@ -55,8 +56,8 @@ def _pods_group(root: Path) -> Path:
 def _is_group(name: str) -> bool:
     """Return whether an entry may be a parent of pods' cgroups.
 
-    The kernel's control files and systemd's services and scopes cannot be, and they all have a dot in their
-    names.
+    Any name with a dot, other than the dot of ``.slice``, is excluded. Such names belong to the kernel's
+    control files, or to systemd's services and scopes.
     """
     return "." not in name.removesuffix(".slice")
 

@@ -27,7 +27,8 @@ _VERBS = "class/infiniband_verbs"
 class HostFunctions:
     """Describes the PCI functions of a host that has these ``numa_nodes``.
 
-    An NCCL topology file, if there is one, is read once at construction, and is applied as in ``places``.
+    An NCCL topology file, if there is one, is read once at construction. Its PCI paths override those in
+    sysfs (see ``adapters.host.places``).
     """
 
     def __init__(self, roots: HostRoots, numa_nodes: Collection[int], *, switch_ports: SwitchPorts) -> None:
@@ -41,8 +42,8 @@ class HostFunctions:
         """Return the devices with the facts that the host has about them.
 
         ``stated`` has what the caller already knows about each device. If the caller knows a device's PCI
-        path, that path is kept. For NUMA nodes, the host takes precedence, and the caller's are used only if
-        the host reports none.
+        path, that path is kept. The NUMA nodes come from the host. The NUMA nodes in ``stated`` are used only
+        if the host reports none.
         """
         ids = [DeviceId(one.id) for one in stated if one.id != one.address]
         # Resolving an id to an address reads the files of every GPU. A VF's id is its address, so VFs skip

@@ -84,7 +84,10 @@ def _recorded(read: Callable[_P, _T]) -> Callable[_P, _T]:
 
 @contextmanager
 def collecting_read_errors() -> Iterator[list[str]]:
-    """Collect the errors of files that may exist but cannot be read. An enclosing context gets them too."""
+    """Collect the errors of files that may exist but cannot be read.
+
+    If these contexts are nested, the outer context also gets the errors of the inner one.
+    """
     found: list[str] = []
     token = _errors.set(found)
     try:

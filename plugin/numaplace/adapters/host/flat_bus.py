@@ -1,8 +1,9 @@
 """Detects a virtual machine that hides the PCIe switches between its GPUs and NICs.
 
-On such a *flat* bus, all NICs of a NUMA node seem equally near to a GPU, so wrong pairs look perfect. Real
-machines without switches, such as Grace, show the same distances. The root ports tell the two apart: a real
-GPU card is below a real root port, while a hypervisor shows none (Hyper-V, EC2) or an emulated one.
+On such a *flat* bus, all NICs of a NUMA node seem equally near to a GPU, so a GPU can be paired with a
+distant NIC without any sign of a problem. Real machines without switches, such as Grace, show the same
+distances. The PCIe root ports tell these two cases apart. On a real machine, a GPU card is below a real root
+port. A hypervisor shows either no root port (Hyper-V, EC2) or an emulated root port.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _EMULATED_PORT_VENDORS = ("0x1b36", "0x15ad")
 
 
 def is_flat(roots: HostRoots, located: LocatedResources) -> bool:
-    """Return whether the bus is flat and no valid NCCL topology file shows the pairs. Reads files.
+    """Return whether the bus is flat and no valid NCCL topology file describes the real tree. Reads files.
 
     ``located`` has each device's ``Site``, which is its position in the PCI tree (``core.model.pci``).
     """

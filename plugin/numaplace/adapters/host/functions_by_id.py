@@ -47,8 +47,8 @@ def by_pci_address(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 def by_gpu_uuid(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
     """Resolve ids that name an NVIDIA GPU, or a part of one, by its UUID or its device node."""
     addresses = addresses_by_name(roots.procfs)
-    # Look up the id's parent, and also the parent's parent. For example, GKE's nvidia0/gi1/vgpu0 is a share
-    # of a MIG instance, which is itself a part of a card.
+    # An id may name a part of a GPU, or a part of such a part, so also try the ids one and two levels up. For
+    # example, GKE's nvidia0/gi1/vgpu0 is a share of a MIG instance, which is itself a part of a card.
     parts = {id_: known.card for id_, known in known_ids(ids).items()}
     cards = {part: known.card for part, known in known_ids(set(parts.values())).items()}
     for id_ in ids:
@@ -85,8 +85,8 @@ def by_mediated_device(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
 def by_iommu_group(roots: HostRoots, ids: Collection[DeviceId]) -> Found:
     """Resolve ids that are the number of an IOMMU group to the card in that group.
 
-    This rule is not in ``RULES``, because many plugins simply number their devices, and those ids look the
-    same.
+    This rule is not in ``RULES``, because many plugins simply number their devices. Such a number cannot be
+    told apart from the number of an IOMMU group.
 
     A group may also contain the bridges above the card, and further functions such as a GPU's audio. If it
     contains several cards, the id is ambiguous, and is left out.

@@ -52,7 +52,10 @@ def parse_cpulist(text: str) -> frozenset[int]:
 
 
 def _node_ids(base: Path) -> tuple[int, ...]:
-    """Return the online nodes that have a directory. If ``online`` is unusable, return all that have one."""
+    """Return the ids of the NUMA nodes that are online and have a directory in sysfs.
+
+    If the file ``online`` is unusable, return every NUMA node that has a directory.
+    """
     present = {
         number
         for name in names_in(base)
@@ -69,8 +72,8 @@ def _within_mask(nodes: tuple[int, ...]) -> tuple[int, ...]:
 def _distances(base: Path, node: int, online: tuple[int, ...]) -> dict[int, int]:
     """Return a node's distances to all nodes.
 
-    Unless the file has one positive number for each online node, the result is empty, which selects the
-    defaults.
+    The file ``distance`` must have one positive number for each online node. Otherwise the result is empty,
+    and ``NumaTopology`` uses its default distances.
     """
     row = [to_int(word) for word in read_text(base / f"{_PREFIX}{node}/distance").split()]
     numbers = [number for number in row if number is not None and number > 0]

@@ -1,4 +1,6 @@
-"""Finds the network devices that carry the host's default route. Giving one to a pod would cut the node off.
+"""Finds the network devices that carry the host's default route.
+
+If a pod got such a device, the node would lose its network connection.
 
 This follows ``HasDefaultRoute`` of the SR-IOV network device plugin. That function sees only the route's own
 device, while this module also finds the devices below bonds, bridges, VLANs and Open vSwitch.

@@ -85,11 +85,11 @@ class Inventory:
     ) -> InventoryChange:
         """Apply a scan. ``in_use`` are the ids that are allocated to containers.
 
-        ``never_seen`` are devices that no scan has found, and that are published only because they are
-        allocated. They are removed as soon as they are no longer in use. ``now_seconds`` may come from any
-        monotonic clock.
+        ``never_seen`` are placeholders for devices that no scan has found, and that are published only
+        because they are allocated. They are removed as soon as they are no longer in use. ``now_seconds`` may
+        come from any monotonic clock.
 
-        A failed scan changes nothing. If nothing changes, the result contains this same object.
+        A failed scan changes nothing. If nothing changes, the result's ``inventory`` is ``self``.
         """
         if scan.failed:
             return InventoryChange(self)
@@ -145,8 +145,9 @@ class InventoryChange:
     ``changed`` is true if anything about the published devices has changed, including the variables, mounts
     and device nodes that containers get.
 
-    ``without_topology`` are the devices without a NUMA node that no earlier update has reported, so that each
-    is logged only once. A device is reported again if it was removed and has returned.
+    ``without_topology`` are the devices that have no NUMA node. Only the first update that finds such a
+    device reports it, so that it is logged only once. A device is reported again if it was removed and has
+    returned.
     """
 
     inventory: Inventory

@@ -36,7 +36,8 @@ class Machine:
     ) -> Allocator:
         """Return the allocator of CPUs and memory for ``nri.mode: exclusive``.
 
-        Raises ``InputError`` if the settings do not fit this machine.
+        In that mode, numaplace itself gives containers exclusive CPUs (``core.pinning``). Raises
+        ``InputError`` if the settings do not fit this machine.
         """
         if cpus is None:
             raise InputError("nri.mode exclusive: the cores of the CPUs cannot be read in host.sysfs")
@@ -73,10 +74,10 @@ def read_machine(sysfs: Path, procfs: Path, *, memory: bool) -> Machine:
 def _has_gpu_memory(sysfs: Path, procfs: Path) -> bool:
     """Return whether NUMA nodes without CPUs may be the memory of NVIDIA GPUs.
 
-    The driver names only one NUMA node for each GPU, but MIG instances have further NUMA nodes. So if the
-    driver names any NUMA node, all NUMA nodes without CPUs count as GPU memory. If the driver's files are not
-    visible, they count as GPU memory whenever the PCI bus has an NVIDIA GPU. That errs on the safe side,
-    because CUDA does not start if a container is denied these NUMA nodes.
+    NVIDIA's driver reports only one NUMA node for each GPU's memory, but MIG instances have further NUMA
+    nodes. So if the driver reports any NUMA node, all NUMA nodes without CPUs count as GPU memory. If the
+    driver's files are not visible, these NUMA nodes count as GPU memory whenever the PCI bus has an NVIDIA
+    GPU. That errs on the safe side, because CUDA does not start if a container is denied these NUMA nodes.
     """
     gpus = procfs / "driver/nvidia/gpus"
     if addresses := names_in(gpus):

@@ -13,9 +13,9 @@ from numaplace.adapters.host.host import read_nodes
 class NumaCheck:
     """Drops NUMA node ids that the host does not have, and adds a warning for each.
 
-    The kubelet must never see -1 or an unknown id, because it would then reject pods under ``restricted`` and
-    ``single-numa-node``. Such a device is published without topology instead
-    (NVIDIA/kubevirt-gpu-device-plugin#86).
+    The kubelet must never see -1 or an unknown id, because it would then reject pods under the Topology
+    Manager policies ``restricted`` and ``single-numa-node``. Such a device is published without topology
+    instead (NVIDIA/kubevirt-gpu-device-plugin#86).
     """
 
     sysfs: Path

@@ -56,8 +56,8 @@ class PciFunction:
 class _Identity:
     """The attributes that cannot change while a function exists.
 
-    ``stamp`` distinguishes the function from a later one at the same address. It is ``None`` if an attribute
-    could not be read, so that the next scan tries again.
+    ``stamp`` changes if another function replaces this one at the same address. It is ``None`` if an
+    attribute could not be read, so that the next scan tries again.
     """
 
     stamp: object
@@ -68,7 +68,7 @@ class _Identity:
 
 
 class PciBus:
-    """The PCI bus of a host. Fixed attributes are read once, and changeable ones at every scan."""
+    """The PCI bus of a host. Attributes that cannot change are read once, and the others at every scan."""
 
     def __init__(self, sysfs: Path) -> None:
         self.directory = sysfs / PCI_DEVICES

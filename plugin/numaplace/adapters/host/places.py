@@ -2,8 +2,9 @@
 
 A function's *path* is the chain of bridges that leads to it. In sysfs, ``/sys/bus/pci/devices/<address>`` is
 a link to ``.../pci0000:15/0000:15:01.0/.../0000:17:00.0``. Inside a virtual machine, the bus often shows no
-switches, so the paths of an NCCL topology file take precedence if there is one. The file's NUMA nodes are
-used only where sysfs has none.
+switches, so cloud providers describe the real tree in an NCCL topology file
+(``adapters.host.topology_file``). If there is such a file, its paths override those in sysfs. The file's NUMA
+node is used only for a function that has no NUMA node in sysfs.
 
 Cloud providers' files omit some functions, because NCCL adds those from sysfs (``ncclTopoGetXmlFromSys``).
 The sysfs path of an omitted function cannot be used as it is, because it has no part in common with the
@@ -160,7 +161,7 @@ class PciPlaces:
         return self._file_nodes.get(anchor)
 
     def node_of(self, address: str, kernel_node: int | None) -> int | None:
-        """Return a function's NUMA node: ``stated_node``, else the one from sysfs."""
+        """Return the NUMA node from the topology file (``stated_node``), or else ``kernel_node``."""
         stated = self.stated_node(address)
         return kernel_node if stated is None else stated
 
@@ -200,8 +201,8 @@ class PciPlaces:
     def hive_of(self, address: str) -> str:
         """Return the id of an AMD GPU's XGMI hive; empty without one.
 
-        The topology of AMD's compute driver (KFD) also has the id, but shows it only to processes whose
-        device cgroup allows the GPU.
+        The id is read from the GPU's PCI directory. AMD's compute driver (KFD) also shows the id, but only to
+        processes whose device cgroup allows them to use the GPU.
         """
         hive = read_int(f"{self._directory}/{address}/xgmi_hive_info/xgmi_hive_id")
         return str(hive) if hive else ""

@@ -10,8 +10,8 @@ from pathlib import Path
 class HostRoots:
     """The directories through which the host is read.
 
-    They are only for reading. The paths that containers get for device nodes and mounts are always the host's
-    own, such as ``/dev/...``.
+    These paths are never passed to containers. The device nodes and mounts of a container always use the
+    paths that are valid on the host, such as ``/dev/...``.
 
     ``cdi`` are the directories of CDI specifications, by default those that the runtimes use.
     ``topology_file`` is an NCCL topology file, which overrides the PCI tree in ``sysfs``

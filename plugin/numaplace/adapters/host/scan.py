@@ -1,4 +1,4 @@
-"""The interface of a device source, which finds a resource's devices on the host, and a scan's result."""
+"""The interface of a *device source*, which finds the devices of one resource by scanning the host."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from numaplace.core.model.names import DeviceId
 
 @dataclass(frozen=True, slots=True)
 class LeftOut:
-    """A device that was found but is not offered. ``reason`` is a phrase for the log and for ``inspect``.
+    """A device that was found but is not offered. ``reason`` says why, for the log and for reports.
 
     ``transient`` means that the reason may not last, and that the device may belong to the resource
     afterwards. For example, its driver is being bound again.
@@ -29,7 +29,8 @@ class Scan:
     """The result of one scan of the host. ``warnings`` are complete sentences.
 
     ``failed`` means that the source could not scan at all, for example without a PCI bus or with an invalid
-    file. The devices are then unknown rather than gone, so those of earlier scans are kept (``inventory``).
+    file. The devices are then unknown rather than gone, so the devices of earlier scans are kept
+    (``adapters.host.inventory``).
     """
 
     devices: tuple[Device, ...] = ()

@@ -1,4 +1,4 @@
-"""The settings of each kind of device source, as frozen records. The configuration has validated them.
+"""The settings of each kind of device source. They were validated when the configuration was read.
 
 A *device source* finds one resource's devices on the host (``scan.Source``).
 """

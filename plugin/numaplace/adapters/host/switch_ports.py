@@ -1,12 +1,12 @@
 """Recognizes the InfiniBand ports that manage the NVSwitches of an HGX B200 or B300 board.
 
-They belong to a ConnectX-7 on the board. They have a NIC's PCI ids and an active link, but reach no network.
-According to NVIDIA's Fabric Manager User Guide, they are identified by the field ``SMDL=SW_MNG`` in the Vital
-Product Data (VPD). It may be present on only two of the card's four functions, so one match counts for the
-whole card.
+These ports belong to a ConnectX-7 card on the board. They have a NIC's PCI ids and an active link, but reach
+no network. According to NVIDIA's Fabric Manager User Guide, they are identified by the field ``SMDL=SW_MNG``
+in the Vital Product Data (VPD). The field may be present on only two of the card's four functions, so one
+match counts for the whole card.
 
-The kernel lets user 0 read the file ``vpd`` without any capability (``vpd_read`` in ``drivers/pci/vpd.c``).
-If the file cannot be read, the port counts as a NIC.
+The kernel lets root read the file ``vpd`` without any capability (``vpd_read`` in ``drivers/pci/vpd.c``). If
+the file cannot be read, the port counts as a NIC.
 """
 
 from __future__ import annotations
@@ -60,7 +60,8 @@ class SwitchPorts:
         )
 
     def _has_management_field(self, address: str) -> bool:
-        # Bypass ``adapters.host.files``, because each scan would repeat this slow read.
+        # Do not read through ``adapters.host.files``. That module records its reads, and each scan would then
+        # repeat this slow read to check for changes.
         try:
             with (self._directory / address / "vpd").open("rb") as file:
                 return _MANAGEMENT_FIELD in file.read(_MAX_VPD_BYTES)

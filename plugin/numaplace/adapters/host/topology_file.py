@@ -25,7 +25,7 @@ _LEADING_ZEROS = re.compile(r"^0+(?=[0-9a-f]{4,}:)")
 
 def parse_xml(content: bytes, *, source: str) -> Element:
     """Return the root element. Raises ``ConfigError``."""
-    # Remove NUL bytes first, because in UTF-16 there is one beside each of these letters.
+    # Remove NUL bytes first, so that an entity declaration is also found in a UTF-16 file.
     if b"<!ENTITY" in content.replace(b"\0", b""):
         raise ConfigError((f"{source}: must not contain XML entities",))
     try:
@@ -43,7 +43,8 @@ def load_topology_file(file: Path) -> tuple[Mapping[str, PciPath], Mapping[str, 
     paths: dict[str, PciPath] = {}
     nodes: dict[str, int] = {}
     for number, cpu in enumerate(top.iter("cpu")):
-        # A path begins with the CPU, followed by a port and an address for each switch and for the device.
+        # A path is (CPU, port, switch address, ..., port, device address), so the addresses are at the even
+        # indexes from 2 on.
         named = {
             path[index]: path[: index + 1]
             for _, path in devices_below(cpu, (f"cpu{cpu.get('numaid', number)}",))

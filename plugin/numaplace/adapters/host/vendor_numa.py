@@ -1,8 +1,9 @@
 """Finds the NUMA nodes of devices that a vendor's plugin lists without topology.
 
-The configuration names a *rule*, which either resolves each device id to a PCI function or looks it up in a
-file. Nothing is guessed: a device is left out of the result if its id does not resolve, or if its NUMA node
-does not exist on this host.
+The configuration names a *rule* for finding them. The rule ``file`` looks each device id up in a file that
+the user provides. The other rules resolve the id to a PCI function, and use that function's NUMA node.
+Nothing is guessed: a device is left out of the result if its id does not resolve, or if its NUMA node does
+not exist on this host.
 """
 
 from __future__ import annotations
@@ -115,7 +116,7 @@ class _FileLookup:
 def _existing(
     claims: Iterable[Claim], sysfs: Path
 ) -> tuple[dict[DeviceId, tuple[int, ...]], tuple[str, ...]]:
-    """Return the devices with those of their NUMA nodes that exist, and a warning for each that does not."""
+    """Drop the NUMA nodes that this host lacks. Return each device's remaining nodes, and the warnings."""
     check = NumaCheck(sysfs)
     found: dict[DeviceId, tuple[int, ...]] = {}
     for id_, claimed in claims:

@@ -1,14 +1,17 @@
-"""The records of the plugins whose exit a kubelet before 1.37 would miss (see ``core.attaching``).
+"""Files that record the device plugins to which numaplace has attached (see ``core.attaching``).
 
-To *attach* is to register as a newer endpoint of a resource that a plugin already serves. The daemon writes a
-record before it attaches to a plugin, and holds a lock on the file until it has detached. A record without a
-lock is *abandoned*. Records are not synced to the disk, because they mean nothing after a restart of the
-kubelet.
+To *attach* is to register a plugin's resource a second time, so that the kubelet calls numaplace. After that,
+a kubelet before 1.37 no longer notices when the plugin exits. A record tells any daemon to watch the plugin
+instead.
 
-When it stops watching a plugin, numaplace may *hand the resource back*: it registers the plugin's socket on
+The daemon writes a record before it attaches to a plugin, and holds a lock on the file until it has detached.
+A record without a lock is *abandoned*. Records are not synced to the disk, because they mean nothing after a
+restart of the kubelet.
+
+When numaplace stops watching a plugin, it may *hand the resource back*: it registers the plugin's socket on
 the plugin's behalf. The kubelet then opens a second ListAndWatch stream to the plugin, which is called a
-*further stream*. Such a stream can harm some plugins, so a copy of the record is kept, and
-``numaplace doctor`` reports it.
+*further stream*. Such a stream can harm some plugins. So a copy of the record is kept, from which the command
+``numaplace doctor`` reports the stream.
 
 Other releases read these files after an upgrade or a rollback, so a new field needs a default.
 """
@@ -61,7 +64,7 @@ class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
     socket_names: frozenset[str]
     """The file names of all plugins' sockets."""
     daemon: str = ""
-    """Only version 0.6.0 uses this field, and it rejects a record without it."""
+    """Unused, but still written, because numaplace 0.6.0 rejects a record that lacks this field."""
     uses_link: bool = False
     """Whether the release that wrote the record attaches through a symbolic link. 0.6.0 did not."""
     pod_resources: str = "../pod-resources/kubelet.sock"
@@ -77,7 +80,11 @@ class AttachRecord(msgspec.Struct, frozen=True, rename="camel"):
         return _listening(directory / KUBELET_SOCKET) == self.kubelet
 
     def is_outdated(self, directory: Path) -> bool:
-        """Return whether the kubelet has exited, or a registration of numaplace serves the resource."""
+        """Return whether the record no longer applies.
+
+        That is the case if the recorded kubelet has exited, or if numaplace itself listens for the resource
+        in the kubelet's device plugin directory.
+        """
         return not self.has_same_kubelet(directory) or is_served_by_numaplace(directory, self.resource)
 
     def listening_plugin(self, directory: Path) -> SocketIdentity | None:

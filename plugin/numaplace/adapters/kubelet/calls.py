@@ -1,6 +1,7 @@
 """Unary gRPC calls to a kubelet API that has its own socket, such as PodResources or the Pods API.
 
-Responses reach the decoder as raw bytes, so that it can recognise the parts that have not changed.
+Responses reach the decoder as raw bytes, so that the decoder can skip the parts that are the same as in the
+previous response.
 
 The client reconnects when a restarted kubelet replaces the socket file. Left alone, gRPC would keep a
 connection to a process that no longer owns the path, or would wait until its back-off has passed.

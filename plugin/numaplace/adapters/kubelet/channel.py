@@ -4,11 +4,12 @@
   servers reject (grpc/grpc #34305).
 - Receive limit: a PodResources List of a full node, and a GetPreferredAllocation request with many ids,
   exceed gRPC's default of 4 MiB.
-- A private subchannel pool: a new channel to a replaced socket must not inherit the old one's back-off.
+- A private subchannel pool: after a socket was replaced, the new channel must not inherit the back-off of the
+  old channel.
 - Short reconnect back-off: a kubelet restarts in a second or two, but gRPC's default back-off grows to two
-  minutes. Despite its name, ``min_reconnect_backoff_ms`` is the timeout of one attempt to connect. It is long
-  because on a busy machine, the handshake over a Unix socket can take hundreds of milliseconds. If the peer
-  exits meanwhile, the attempt fails at once.
+  minutes. Despite its name, ``min_reconnect_backoff_ms`` is the timeout of one attempt to connect. That
+  timeout is long, because the handshake over a Unix socket can take hundreds of milliseconds on a busy
+  machine. If the peer exits meanwhile, the attempt fails at once.
 """
 
 from __future__ import annotations
@@ -77,11 +78,11 @@ def _limits(receive_limit_bytes: int) -> _Options:
 
 
 async def start_server(server: aio.Server) -> None:
-    """Start a server, and defer a cancellation until it has started. Starting waits for no peer.
+    """Start a server. If the calling task is cancelled, that takes effect only after the server has started.
 
-    The caller must therefore stop the server even if this call is cancelled. If grpcio's start were cancelled
-    half-way, every later ``stop`` would fail, and the server would print an error when it is garbage
-    collected after its event loop has closed.
+    The delay is short, because starting does not wait for any other process. The caller must stop the server
+    even if this call is cancelled. If grpcio's start were cancelled half-way, every later ``stop`` would
+    fail, and the server would print an error when it is garbage collected after its event loop has closed.
     """
     await to_the_end(server.start())
 

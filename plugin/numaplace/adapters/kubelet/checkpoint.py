@@ -1,8 +1,8 @@
 """Reads the device manager's checkpoint, which has the devices that the kubelet has allocated to pods.
 
-It also has allocations that PodResources does not list. The checkpoint is an internal file of the kubelet
-(``cm/devicemanager/checkpoint``), beside the device plugins' sockets. If it does not have the expected
-format, its content is treated as unknown.
+numaplace reads it because the kubelet's PodResources API does not list every allocation. The checkpoint is an
+internal file of the kubelet (``cm/devicemanager/checkpoint``), beside the device plugins' sockets. If it does
+not have the expected format, its content is treated as unknown.
 """
 
 from __future__ import annotations
@@ -118,8 +118,8 @@ def _blocks(entry: _Entry) -> Iterator[DeviceBlock]:
     """Yield one block of devices for each NUMA node of the entry.
 
     The kubelet lists devices without a NUMA node under -1. A device that belongs to several NUMA nodes
-    appears in the block of each. An entry for the marker, numaplace's placeholder device (``core.steering``),
-    yields nothing.
+    appears in the block of each. An entry for the resource ``MARKER`` yields nothing, because that resource
+    has only numaplace's placeholder devices (``core.steering``).
     """
     resource = ResourceName(entry.resource_name)
     if resource == MARKER:

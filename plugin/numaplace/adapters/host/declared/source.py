@@ -32,7 +32,10 @@ class DeclaredSource:
 
     @property
     def watch_paths(self) -> tuple[Path, ...]:
-        """The file's directory, because editors and ConfigMap volumes replace files instead of writing."""
+        """The directory that contains the file.
+
+        Watching the file itself would miss changes, because editors and ConfigMap volumes replace the file.
+        """
         return existing_directories(self._file.parent)
 
     def scan(self) -> Scan:
@@ -55,7 +58,11 @@ class DeclaredSource:
         return self._devices
 
     def _completed(self, device: Device) -> Device:
-        """Fill in the PCI path, NUMA node and kind that follow from the address and the resource's name."""
+        """Fill in the facts that the file omits.
+
+        The PCI path, the NUMA node and the kind are looked up by the device's PCI address. If the kind is
+        still unknown, it is guessed from the resource's name.
+        """
         path, kind = device.pci_path, device.kind
         if len(path) == 1:
             if not device.nodes and (node := self._places.stated_node(path[0])) is not None:

@@ -1,4 +1,7 @@
-"""AMD GPUs: DRM nodes from sysfs, ``/dev/kfd``, and compute partitions from the KFD topology.
+"""Finds AMD GPUs and their compute partitions, and the device nodes that a container needs to use them.
+
+A container gets the GPU's nodes in ``/dev/dri`` (the *DRM nodes*), and ``/dev/kfd``. KFD is AMD's compute
+driver. Its topology in sysfs shows which partitions belong to which GPU.
 
 The ids are those of ROCm's plugin. A GPU's first partition is its own PCI function, and has the PCI address
 as its id. Each further partition has the name of its platform device: ``amdgpu_xcp_<n>``, or
@@ -49,7 +52,7 @@ def addresses_by_partition(sysfs: Path) -> dict[str, str]:
 
 
 def _partitions(sysfs: Path) -> Iterator[tuple[str, tuple[DeviceNode, ...], str]]:
-    """Yield the name, the DRM nodes and the GPU's PCI address of each partition after a GPU's first.
+    """Yield the name, the DRM nodes and the GPU's PCI address of each partition, except each GPU's first.
 
     The address is empty if the partition is not in use. These partitions are platform devices, so only the
     KFD topology shows which GPU they belong to, and whether they are in use.

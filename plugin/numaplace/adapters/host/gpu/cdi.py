@@ -1,7 +1,7 @@
 """Lists the CDI devices that the container runtime knows.
 
-A container with an unknown CDI device does not start, so numaplace passes a name on only if a CDI
-specification lists it. The format is defined in SPEC.md of the Container Device Interface.
+A container with an unknown CDI device does not start, so numaplace gives a CDI device to a container only if
+a CDI specification lists that device. The format is defined in SPEC.md of the Container Device Interface.
 """
 
 from __future__ import annotations

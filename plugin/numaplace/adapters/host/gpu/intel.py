@@ -1,10 +1,11 @@
-"""Intel GPUs: DRM nodes from sysfs.
+"""Finds Intel GPUs in sysfs, with their device nodes in ``/dev/dri`` (the *DRM nodes*).
 
 A device's id is its PCI address, and not ``cardN-<share>`` as in Intel's plugin. Card numbers follow the
 order in which the drivers started, so an id that the kubelet has stored could mean another GPU after a
 reboot.
 
-A GPU with VFs enabled offers the VFs instead of itself, as in Intel's plugin.
+If a GPU has SR-IOV virtual functions (VFs), numaplace offers the VFs instead of the GPU, as Intel's plugin
+does.
 """
 
 from __future__ import annotations

@@ -3,9 +3,10 @@
 A container always gets ``NVIDIA_VISIBLE_DEVICES``, which NVIDIA's runtime acts on and other runtimes ignore.
 It also gets one of two things that work with any runtime:
 
-- The CDI device ``nvidia.com/gpu=<UUID>``, if a CDI specification lists it. That brings the driver's
-  libraries too. The toolkit's specifications disable the environment variable, so nothing is injected twice.
-- Otherwise, the GPU's device nodes, as far as they exist.
+- The CDI device ``nvidia.com/gpu=<UUID>``, if a CDI specification lists it. The CDI device also brings the
+  driver's libraries. The specifications that the NVIDIA Container Toolkit generates disable
+  ``NVIDIA_VISIBLE_DEVICES``, so the GPU is not injected twice.
+- Otherwise, those device nodes of the GPU that exist on the host.
 
 GPUs in MIG mode are left to NVIDIA's plugin.
 """
@@ -84,9 +85,10 @@ def _edits(uuid: str, minor: int | None, host: GpuHost) -> ContainerEdits:
 def _warnings(host: GpuHost) -> Iterator[str]:
     """Warn if containers of the runtime class ``nvidia`` cannot start with the GPUs that are offered here.
 
-    NVIDIA's GPU operator makes that class look up each GPU in ``NVIDIA_VISIBLE_DEVICES`` as
-    ``management.nvidia.com/gpu=<UUID>``, but its CDI specification lists only ``all``. A specification that
-    lists the individual GPUs avoids the lookup, because it disables that variable.
+    With NVIDIA's GPU operator, that runtime looks up each GPU of ``NVIDIA_VISIBLE_DEVICES`` as the CDI device
+    ``management.nvidia.com/gpu=<UUID>``. The lookup fails, because the operator's CDI specification lists
+    only the device ``all``. If another specification lists the individual GPUs, it disables the variable, and
+    there is no lookup.
     """
     names = host.cdi.names()
     if "management.nvidia.com/gpu=all" in names and not any(

@@ -1,4 +1,7 @@
-"""The device source ``gpu``, which scans the PCI bus for the GPUs of one vendor."""
+"""The device source ``gpu``, which scans the PCI bus for the GPUs of one vendor.
+
+A *device source* finds one resource's devices on the host (``adapters.host.scan``).
+"""
 
 from __future__ import annotations
 

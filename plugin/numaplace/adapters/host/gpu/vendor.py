@@ -40,7 +40,8 @@ class GpuVendor:
 
     - ``classes`` are prefixes of PCI classes (class and subclass).
     - ``drivers`` are the kernel drivers with which containers can use the GPU.
-    - With ``offers_vfs``, a GPU that has VFs offers them instead of itself. Otherwise VFs are left out.
+    - With ``offers_vfs``, the SR-IOV virtual functions (VFs) of a GPU are offered instead of the GPU.
+      Otherwise VFs are not offered.
     - ``units`` returns the devices that one GPU offers, or the reason why it offers none.
     - ``watched`` returns the directories whose changes should cause a new scan.
     - ``left_out`` returns the devices that belong to no GPU, such as unused partitions.

@@ -32,7 +32,8 @@ class DeviceInfoFiles:
     def write(self, devices: Iterable[Device]) -> None:
         """Write the devices' files.
 
-        Each is replaced by a rename, because an existing file is read-only, and Multus may be reading it.
+        Each file is written under a temporary name and then renamed, because an existing file is read-only,
+        and Multus may be reading it.
         """
         self.directory.mkdir(mode=0o755, parents=True, exist_ok=True)
         for device in devices:

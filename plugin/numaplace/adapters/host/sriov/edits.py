@@ -1,4 +1,6 @@
-"""The variables and device nodes for a container with a network function, as the SR-IOV plugin sets them.
+"""Builds the environment variables and device nodes for a container that gets a VF or a network card.
+
+They follow the conventions of the SR-IOV network device plugin.
 
 ``PCIDEVICE_<RESOURCE>`` lists the PCI addresses in the kubelet's order. ``PCIDEVICE_<RESOURCE>_INFO`` is a
 JSON object of the form {PCI address: {provider: {key: value}}}. A *provider* describes one aspect of a

@@ -1,4 +1,8 @@
-"""Reads a network function from sysfs. It is a VF with its PF, or a whole card."""
+"""Reads a network function from sysfs.
+
+A *network function* is either an SR-IOV virtual function (VF) or a whole network card. Each VF belongs to a
+physical function (PF), which is read too.
+"""
 
 from __future__ import annotations
 
@@ -51,8 +55,8 @@ class NetworkFunction:
 
     ``pf`` is the PF of a VF. For a function without a visible PF, ``pf`` describes the function itself.
 
-    The function's own network devices are read on demand, and may not be visible at all. Reading them on
-    demand saves time, because every resource examines all functions of the host, but selects only a few.
+    The function's own network devices may not be visible at all. They are read only on demand, which saves
+    time: the scan for a resource examines all functions of the host, but selects only a few.
     """
 
     function: PciFunction
@@ -74,7 +78,7 @@ class NetworkFunction:
         return names_in(_net_directory(function.path, function.driver)) if function.is_vf else self.pf.names
 
     def read_link_type(self) -> str:
-        """Return its own link type, else the PF's."""
+        """Return the function's link type, or the link type of its PF if the function shows none."""
         _, link_type = _network_devices(self.function.path, self.function.driver)
         return link_type or self.pf.link_type
 

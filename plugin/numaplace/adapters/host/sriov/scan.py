@@ -125,7 +125,8 @@ class SriovSource:
             # card, so give that reason instead.
             return LeftOut(card.address, self._needed_by_host(card) or NOT_REQUESTED)
         if isinstance(selectors, str):
-            # The mismatch may be transient: the PF's network device may be in a pod, which hides its name.
+            # The mismatch may be transient. While the PF's network device is in a pod's network namespace,
+            # the host cannot see the name of that device.
             return LeftOut(card.address, selectors, transient=card.function.is_vf and not card.pf.names)
         if reason := self._needed_by_host(card):
             return LeftOut(card.address, reason)

@@ -27,8 +27,9 @@ class Selection:
     """Selects the functions of one resource, and remembers between scans which sets of selectors are for VFs.
 
     A pod that requests a VF must not get a whole card. A set is *for VFs* once a scan has shown that it
-    selects VFs, or will select them when they are created (see ``_is_for_vfs``). Unless ``whole_cards``
-    decides the matter, such a set offers a whole card only if it names the card's PCI address or slot.
+    selects VFs, or will select them when they are created (see ``_is_for_vfs``). Such a set offers a whole
+    card only if it names the card's PCI address or slot. If the set has the setting ``whole_cards``, that
+    setting overrides this rule.
     """
 
     def __init__(self, spec: SriovSpec) -> None:
@@ -38,7 +39,8 @@ class Selection:
     def update(self, cards: Collection[NetworkFunction]) -> None:
         """Note which sets of selectors are for VFs.
 
-        That is never forgotten, because a PF briefly has no VFs while their number is being changed.
+        A set that was once for VFs stays so, because a PF briefly has no VFs while the number of its VFs is
+        being changed.
         """
         for selectors in set(self._sets) - self._for_vfs:
             if any(_is_for_vfs(selectors, card) for card in cards):
@@ -65,8 +67,8 @@ class Selection:
 def _is_for_vfs(selectors: SriovSelectors, card: NetworkFunction) -> bool:
     """Return whether the card shows that the set is for VFs.
 
-    It does if the card is a VF that matches. It also does if the card is a PF that matches only by properties
-    that its VFs will share, such as the vendor.
+    That is the case if the card is a VF that matches the set. It is also the case if the card is a PF that
+    matches, and the set uses only properties that the PF's VFs will share, such as the vendor.
     """
     if card.function.is_vf:
         return not why_not(selectors, card)

@@ -9,12 +9,15 @@ from numaplace.config.yamlfile.names import PfSelector
 
 @dataclass(frozen=True, slots=True)
 class SriovSelectors:
-    """One set of selectors. A function must match every field that is not empty, by any one of its entries.
+    """One set of selectors, which decides whether a PCI function belongs to the resource.
+
+    An empty field matches every function. A field with entries matches if the function matches any of them.
+    The function is selected if all fields match.
 
     Hexadecimal fields are converted to lower case. ``rdma`` selects only functions with an RDMA device, and
-    gives containers its device nodes. ``vhost_net`` gives them ``/dev/vhost-net`` and ``/dev/net/tun``.
-    ``whole_cards`` says whether functions that are not VFs are offered. If it is ``None``,
-    ``selectors.Selection`` decides.
+    gives containers its device nodes. ``vhost_net`` gives containers ``/dev/vhost-net`` and ``/dev/net/tun``.
+    ``whole_cards`` says whether functions that are not VFs are offered. If it is ``None``, the answer depends
+    on the other selectors (see ``adapters.host.sriov.selectors.Selection``).
     """
 
     pf_names: tuple[PfSelector, ...] = ()
@@ -46,6 +49,9 @@ class SriovSelectors:
 
 @dataclass(frozen=True, slots=True)
 class SriovSpec:
-    """A function is offered if any set selects it. The first such set decides ``rdma`` and ``vhost_net``."""
+    """The sets of selectors of one resource. A PCI function is offered if any set selects it.
+
+    If several sets select the function, ``rdma`` and ``vhost_net`` are taken from the first of them.
+    """
 
     selectors: tuple[SriovSelectors, ...] = (SriovSelectors(),)

@@ -34,14 +34,17 @@ By then, the plugin has either registered with the kubelet or really exited. NVI
 on SIGHUP, and the kubelet finds a socket in ``plugins_registry`` within 1 s.
 """
 LONGEST_WAIT_SECONDS = 6.0
-"""The longest wait for a plugin to become steady. A plugin that keeps restarting never does."""
+"""The longest wait for a plugin to become steady. A plugin in a crash loop may never become steady."""
 POLL_SECONDS = 0.05
 UNKNOWN_SOCKET_SECONDS = 1.0
 """An unknown socket that does not respond within this time is not treated as a device plugin."""
 
 
 class Inspector:
-    """Inspects one record. A plugin counts as steady only after this object has seen it for long enough.
+    """Inspects the plugin of one record.
+
+    The plugin counts as steady only after this inspector has seen its socket unchanged for
+    ``RESTART_SECONDS``.
 
     A daemon checks a record repeatedly, and each check is a *visit*. ``visited`` is the plugin's socket at
     the end of the previous visit, if that is known.
@@ -94,8 +97,8 @@ class Inspector:
     async def _devices(self) -> Devices:
         """Compare the resource's allocatable devices with those in the record.
 
-        They come from PodResources, because the kubelet's checkpoint does not show that a plugin has been
-        disconnected.
+        The allocatable devices come from the kubelet's PodResources API, because the kubelet's checkpoint
+        does not show that a plugin has been disconnected.
         """
         try:
             kubelet = SocketPodResources(self._record.pod_resources_socket(self._directory), lambda *_: None)

@@ -1,7 +1,9 @@
 """The symbolic links that numaplace registers with a kubelet before 1.37 (see ``core.attaching``).
 
-numaplace registers a link instead of its own socket, and then points the link at the device plugin's socket.
-If numaplace exits, the kubelet dials the same path again, and so reaches the plugin.
+numaplace registers a resource that a vendor's device plugin already serves, so that the kubelet calls
+numaplace. As the socket's path, numaplace registers a link that points to its own socket. Once the kubelet
+has connected, numaplace points the link at the plugin's socket. If numaplace exits, the kubelet dials the
+link again, and so reaches the plugin.
 
 Each registration has its own link, because the kubelet may still call the plugin through the previous link.
 For the same reason, a link is kept after its daemon has exited and its ``AttachRecord`` is gone. It is
@@ -44,7 +46,7 @@ class Links:
     def to(self, socket: Path) -> Path:
         """Return a link to the socket. An existing link is reused, which also works on a read-only disk."""
         for link in self._all():
-            # SELinux can hide the link of an earlier pod.
+            # SELinux can deny access to a link that an earlier pod of numaplace has created.
             with suppress(OSError):
                 if link.readlink() == self._target(socket):
                     return link

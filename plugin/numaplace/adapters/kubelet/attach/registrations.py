@@ -1,8 +1,9 @@
-"""Register calls that change the kubelet's view of a resource, without serving that resource.
+"""Calls the kubelet's Register method to change its state for a resource, without serving the resource.
 
 The kubelet lets any process register any socket. For each resource, a kubelet before 1.37 keeps a *current
-client*: the connection that it closes when any ListAndWatch stream of the resource ends. The calls here
-replace or clear that client; ``core.attaching`` explains why. Failures raise ``PeerError`` or ``OSError``.
+client*, which is its connection to the socket that was registered last. When any ListAndWatch stream of the
+resource ends, the kubelet closes the current client. The calls here replace or clear that client;
+``core.attaching`` explains why. Failures raise ``PeerError`` or ``OSError``.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from numaplace.util.errors import PeerError
 CALL_SECONDS = 5.0
 """The timeout of each call. It is short because the chart's pod has only 15 s to terminate."""
 SETTLE_SECONDS = 0.1
-"""The time that the kubelet gets to act on the end of a stream. No API shows when it has done so."""
+"""The time that the kubelet gets to act on the end of a stream. No API shows when the kubelet has acted."""
 
 _REJECTED = "UNKNOWN"
 """The gRPC code of the kubelet's own errors."""
@@ -75,12 +76,13 @@ class Registrations:
     async def connect_and_disconnect(self, *, unless: Callable[[], bool] = lambda: False) -> None:
         """Register a server that lacks ListAndWatch, so that the new endpoint disconnects at once.
 
-        A kubelet before 1.37 then marks the devices as unhealthy. A newer kubelet picks a remaining endpoint.
+        A kubelet before 1.37 then marks the devices as unhealthy. A newer kubelet switches to another
+        endpoint of the resource, if one is still connected.
 
-        ``unless`` is called when the kubelet requests the server's options. If it returns true, the
-        registration fails. That moment is the last chance to withdraw the registration. The late check
-        matters if the daemon is starved of CPU, because much time may then have passed since this method was
-        called.
+        ``unless`` is called when the kubelet requests the server's options, which is the last chance to
+        withdraw the registration. If ``unless`` returns true, the registration fails. The check is made so
+        late because a daemon that is starved of CPU may reach this point long after the caller has decided to
+        register.
         """
 
         async def empty_options(_request: bytes, context: grpc.aio.ServicerContext[bytes, bytes]) -> bytes:

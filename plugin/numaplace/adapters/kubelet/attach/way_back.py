@@ -1,8 +1,8 @@
 """Returns a resource to its device plugin when numaplace detaches, on a kubelet before 1.37.
 
 numaplace *attaches* by registering the plugin's resource a second time, so that it gets the kubelet's calls.
-A kubelet before 1.37 then has two gaps: it does not go back to calling the plugin by itself, and it no longer
-notices when the plugin exits. The *way back* is the sequence of steps that closes both gaps.
+A kubelet before 1.37 then has two problems. It does not go back to calling the plugin by itself, and it no
+longer notices when the plugin exits. The *way back* is the sequence of steps that solves both problems.
 ``core.attaching`` chooses the steps and explains the kubelet's rules, and this module runs them.
 
 One step reports the plugin's exit to the kubelet. Another step *hands the resource back*, which means that
@@ -155,8 +155,9 @@ class AbandonedRecords:
     """
 
     def __init__(self) -> None:
-        # The records that are finished but could not be removed, as on a read-only disk. They are not visited
-        # again, because each visit could make the kubelet open another stream to the plugin.
+        # The records that are no longer needed, but could not be removed, for example from a read-only disk.
+        # They are not visited again, because each visit could make the kubelet open another stream to the
+        # plugin.
         self._forgotten: dict[ResourceName, AttachRecord] = {}
         self._visited: dict[ResourceName, tuple[AttachRecord, SocketIdentity | None]] = {}
 
@@ -195,16 +196,16 @@ class AbandonedRecords:
 async def sparing_returned_plugin(
     directory: Path, resource: ResourceName, *, pod_resources: Path, is_older_kubelet: bool
 ) -> AsyncIterator[None]:
-    """Protect a plugin that has registered with the kubelet again, while the caller ends its own stream.
+    """Keep the kubelet from disconnecting a plugin while the caller ends numaplace's ListAndWatch stream.
 
-    This applies to a *redirected* plugin, which used to register with numaplace instead of the kubelet. Its
-    new registration has made it the kubelet's current client for the resource (see ``core.attaching``). A
-    kubelet before 1.37 would therefore disconnect the plugin when numaplace's ListAndWatch stream ends.
-    Clearing the current client first prevents that.
+    This applies to a plugin that used to register with numaplace, and has now registered with the kubelet
+    again. That registration has made the plugin the kubelet's current client for the resource (see
+    ``core.attaching``). A kubelet before 1.37 would therefore disconnect the plugin when numaplace's
+    ListAndWatch stream ends. Clearing the current client first prevents that.
 
-    A record is written only if the kubelet is known to be older than 1.37. A record makes the last daemon
-    hand the resource back when it exits. That opens a second stream to the plugin, which is unnecessary from
-    1.37 on.
+    A record is written only if the kubelet is known to be older than 1.37. If there is a record, the last
+    daemon that watches the plugin hands the resource back before exiting. Handing back opens a second stream
+    to the plugin, and is unnecessary from 1.37 on.
     """
     socket = certain_sockets([resource], [directory], named={}).get(resource)
     kubelet = socket_identity(directory / KUBELET_SOCKET)

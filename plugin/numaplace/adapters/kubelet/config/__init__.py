@@ -1,1 +1,1 @@
-"""Reads and validates the kubelet's configuration, and builds the model of that kubelet."""
+"""Reads and validates the kubelet's configuration, and builds a model that predicts its decisions."""

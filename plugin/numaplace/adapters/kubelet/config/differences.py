@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 
-# The kubelet derives its reservations and feature gates at its start, so these are not compared.
+# Reserved amounts and feature gates are not compared. The kubelet computes them when it starts, so they can
+# differ from the file even if the file is up to date.
 _KEYS = {
     "topologyManagerPolicy": "policy",
     "topologyManagerScope": "scope",

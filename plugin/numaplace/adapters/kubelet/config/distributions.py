@@ -15,9 +15,9 @@ class Distribution:
     """A Kubernetes distribution, which is recognised by the path ``marker`` on its nodes.
 
     ``change`` tells the user how to change a setting of the kubelet. ``file`` and ``directory`` are the
-    kubelet's configuration file and drop-in directory. They are needed where no command line shows them, for
-    example because the kubelet is embedded in another program. ``root`` is the kubelet's ``--root-dir``,
-    which contains the sockets of its APIs.
+    kubelet's configuration file and drop-in directory. They are needed if the kubelet's command line cannot
+    be read, for example because the kubelet is embedded in another program. ``root`` is the kubelet's
+    ``--root-dir``, which contains the sockets of its APIs.
     """
 
     name: str

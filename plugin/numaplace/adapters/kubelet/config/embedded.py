@@ -1,8 +1,8 @@
 """Finds the flags of a kubelet that is embedded in another program, and so has no command line.
 
 K3s and RKE2 take the flags as ``kubelet-arg``, in their configuration files or on their own command line.
-Their process hides its command line, so the command line is read from the systemd unit. MicroK8s has a file
-with one flag on each line.
+Both programs hide their command line while they run, so it is read from their systemd unit instead. MicroK8s
+has a file with one flag on each line.
 """
 
 from __future__ import annotations

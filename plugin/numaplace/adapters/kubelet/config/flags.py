@@ -1,4 +1,7 @@
-"""Converts the kubelet's flags to keys of a KubeletConfiguration (``kubeletConfigFlagPrecedence``)."""
+"""Converts the kubelet's command-line flags to the keys of a KubeletConfiguration.
+
+A flag overrides the configuration file, as in the kubelet's function ``kubeletConfigFlagPrecedence``.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ FLAGS = {
 
 
 def words_of(text: str) -> list[str]:
-    """Split a command line into words. It may also be a variable assignment, such as ``ARGS="--a=b"``."""
+    """Split a command line into words. The text may also be an assignment, such as ``ARGS="--a=b"``."""
     unquoted = re.sub(r"[\"']", "", text).replace("\\", " ")
     return re.sub(r"(?<!\S)(\w+=)+(?=--)", "", re.sub(r",\s+(?=\w)", ",", unquoted)).split()
 
@@ -40,8 +43,8 @@ def words_of(text: str) -> list[str]:
 def parse_flags(words: Sequence[str]) -> dict[str, str]:
     """Return the flags' values by name. Both ``--flag=value`` and ``--flag value`` are accepted.
 
-    If a flag is repeated, the last value wins, except that the values of maps and of ``--reserved-memory``
-    are joined.
+    If a flag is repeated, the last value wins. The exceptions are ``--reserved-memory`` and the flags that
+    take a map, such as ``--feature-gates``. Their values are joined.
     """
     given: dict[str, list[str]] = {}
     for word, following in zip_longest(words, words[1:], fillvalue=""):

@@ -1,8 +1,10 @@
-"""The feature gates that each minor version of the kubelet accepts. ``minor`` is 0 for an unknown version.
+"""The feature gates that each minor version of the kubelet accepts.
 
-``make e2e-kubelets`` compares the names with each tested kubelet. A *locked* gate accepts only one value. The
-locked values are known for 1.37 and 1.38, and the differential tests compare them with the kubelets' own
-code.
+``minor`` is the kubelet's minor version, such as 37 for 1.37, or 0 if the version is unknown.
+
+A *locked* gate accepts only one value. The locked values are known only for 1.37 and 1.38. The differential
+tests check those values against the kubelet's own code. ``make e2e-kubelets`` checks the gates' names against
+each tested version of the kubelet.
 """
 
 from __future__ import annotations
@@ -282,5 +284,8 @@ def unknown_text(name: str, minor: int) -> str:
 
 
 def is_openshift(gates: Mapping[str, object]) -> bool:
-    """Return whether the gates are OpenShift's. Its kubelet only warns of gates that it does not know."""
+    """Return whether the gates come from the configuration of an OpenShift kubelet.
+
+    That kubelet only warns of an unknown gate, while an upstream kubelet does not start.
+    """
     return not _OF_OPENSHIFT.isdisjoint(gates)

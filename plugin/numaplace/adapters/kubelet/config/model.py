@@ -1,9 +1,9 @@
-"""What is known about a node's kubelet, and the model of its resource managers that is built from that.
+"""Holds the known settings of the node's kubelet, and builds a model of its resource managers from them.
 
 *Steering* publishes some devices without their NUMA nodes, so that the kubelet aligns a pod on a chosen NUMA
-node (``core.steering``). It uses this model to predict what the kubelet will do. If a part of the model is
-not known for certain, that part is left out, and the reason is recorded. Steering then publishes all devices
-with their NUMA nodes.
+node (``core.steering``). Steering uses this model to predict what the kubelet will do. If a part of the model
+is not known for certain, that part is left out, and the reason is recorded. Steering then publishes all
+devices with their NUMA nodes.
 """
 
 from __future__ import annotations
@@ -38,8 +38,9 @@ NOT_PREDICTED_GATES = (
 MOST_NUMA_NODES = 10
 """The largest number of NUMA nodes for which the kubelet is modelled.
 
-The managers try every set of NUMA nodes, so each further node doubles the work, and the kubelet waits for it.
-By default, a kubelet aligns on at most 8 NUMA nodes (``max-allowable-numa-nodes``).
+The managers try every set of NUMA nodes, so each further NUMA node doubles the time of a prediction. The
+kubelet has to wait during that time. By default, a kubelet aligns on at most 8 NUMA nodes
+(``max-allowable-numa-nodes``).
 """
 
 _T = TypeVar("_T")
@@ -57,7 +58,8 @@ class KnownKubelet:
       find the version.
     - ``version_is_outdated`` means that the version comes from an earlier kubelet, because the running one
       has not reported its own yet.
-    - ``differences`` says where ``kubelet.configFile`` contradicts the settings.
+    - ``differences`` says where the file that numaplace's setting ``kubelet.configFile`` names differs from
+      ``settings``.
     - ``from_configz`` is false if the settings come from a file, which lacks the kubelet's flags.
     """
 

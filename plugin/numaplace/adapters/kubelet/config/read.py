@@ -4,8 +4,8 @@ They are applied in the kubelet's order: the file, then the drop-ins, sorted by 
 (``mergeKubeletConfigurations``), and then the flags (``kubeletConfigFlagPrecedence``).
 
 The file's path comes from the caller, or else from the running kubelet's command line, or else it is
-kubeadm's default. If the caller names a file and the running process uses a different one, that process is
-another kubelet, and its flags are ignored.
+kubeadm's default. If the caller names a file, but the running kubelet uses a different file, the caller must
+mean another kubelet. The running kubelet's flags are then ignored.
 """
 
 from __future__ import annotations
@@ -82,15 +82,19 @@ class KubeletSettings:
     def of_version(self, version: str, *, running: bool = True) -> KubeletSettings:
         """Return the settings with ``minor`` taken from the version.
 
-        If the version is unknown but the kubelet is running with KEP-6007's options, it is taken to be 1.38,
-        because older kubelets do not start with them.
+        If the version is unknown, the policy options may reveal it. The options of KEP-6007 are new in 1.38,
+        and an older kubelet does not start with them. So a kubelet that is running with these options is
+        taken to be 1.38.
         """
         has_options = not self.options.keys().isdisjoint((NUMA_ALLOCATION_STRATEGY, NUMA_SCORE_WEIGHTS))
         at_least = V1_38 if running and has_options and self.policy != PolicyName.NONE else 0
         return replace(self, minor=minor_number(version) or at_least)
 
     def policy_options(self) -> PolicyOptions:
-        """Return the Topology Manager's options, or raise ``OptionError``; policy ``none`` reads none."""
+        """Return the Topology Manager's options, or raise ``OptionError``.
+
+        Under the policy ``none``, the options are ignored, as in the kubelet.
+        """
         if self.policy == PolicyName.NONE:
             return PolicyOptions()
         return parse_options(
@@ -312,10 +316,10 @@ def _are_different_files(found: Path | None, file: Path | None) -> bool:
 
 
 def _host_path(text: str | None, process: Path | None) -> Path | None:
-    """Return where this process can read a path from the kubelet's command line.
+    """Convert a path from the kubelet's command line to a path that numaplace can read.
 
-    That is below the kubelet's ``root`` or ``cwd`` in procfs if those are accessible, and otherwise the path
-    itself.
+    The result is below the kubelet's ``root`` or ``cwd`` in procfs, if the file is accessible there.
+    Otherwise the path is returned unchanged.
     """
     if not text or process is None:
         return None

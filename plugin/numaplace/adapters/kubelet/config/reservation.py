@@ -41,7 +41,10 @@ class Reservation:
         return 1000 * len(self.cpus) or self.system.get(CPU, 0) + self.kube.get(CPU, 0)
 
     def memory(self, *, capacity_bytes: int) -> Amounts:
-        """Return the reserved bytes by type, which ``reservedMemory`` has to add up to."""
+        """Return the reserved bytes of each memory type.
+
+        The kubelet requires that the entries of ``reservedMemory`` add up to these amounts.
+        """
         return node_allocatable_reservation(
             system_reserved=self.system,
             kube_reserved=self.kube,

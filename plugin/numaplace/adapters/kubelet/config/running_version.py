@@ -17,14 +17,18 @@ LIMIT_SECONDS = 15.0
 """The timeout of ``kubelet --version``.
 
 A retry starts the program from the beginning, so one attempt must be long enough for a slow node. An emulated
-node needs more than 5 s. The timeout cannot be much longer either: the daemon allows 30 s for the whole
-lookup, and the request to the API server that follows may take 10 s (``daemon.kubelet_probe``).
+node needs more than 5 s. The timeout cannot be much longer either: the daemon allows 30 s for finding the
+version (``daemon.kubelet_probe``). If this attempt fails, the daemon asks the API server, which may take 10 s
+of that time.
 """
 _ANSWER = re.compile(r"Kubernetes (v\d\S*)", re.ASCII)
 
 
 def running_version(socket: Path, *, procfs: Path, listener: Callable[[Path], int] = trusted_listener) -> str:
-    """Call ``query_version``, but return an empty string after a timeout, for a caller that cannot retry."""
+    """Return the result of ``query_version``, or an empty string after a timeout.
+
+    This is for callers that cannot try again later.
+    """
     try:
         return query_version(socket, procfs=procfs, listener=listener)
     except TimeoutError:

@@ -50,8 +50,9 @@ def start_up_refusals(
 ) -> tuple[StartFailure, ...]:
     """Return the reasons why a kubelet would not start with this configuration on this machine, if any.
 
-    The resource managers' own checks run only if the values themselves are valid. ``memory_known`` is false
-    if a distribution reserves more memory than the document shows.
+    The values in the document are validated first. The checks of the kubelet's resource managers run only if
+    all values are valid. ``memory_known`` is false if a distribution reserves more memory than the document
+    shows.
     """
     gates = tuple(gate_refusals(document, minor=machine.minor, openshift=machine.openshift))
     invalid = tuple(refusals(document, minor=machine.minor))
@@ -61,9 +62,10 @@ def start_up_refusals(
 def state_problems(
     document: Document, machine: HostMachine, contents: Mapping[str, bytes], *, memory_known: bool = True
 ) -> dict[str, str]:
-    """Return, for each state file's name, why the kubelet rejects the file, or an empty string.
+    """Return why the kubelet would reject each state file of its CPU and memory managers, by file name.
 
-    If the document itself is invalid, no file is checked.
+    The reason is empty for a file that the kubelet accepts. If the configuration ``document`` is invalid, no
+    file is checked.
     """
     if any(refusals(document, minor=machine.minor)):
         return {}

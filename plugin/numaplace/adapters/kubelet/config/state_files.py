@@ -166,7 +166,8 @@ def _hardware_mismatches(stored: Mapping[int, _Node], machine: MachineMemory) ->
             other = ", ".join(sorted(node.memory_map.keys() ^ tables.keys()))
             yield f"its memory types of NUMA node {id_} differ from the machine's: {other}"
             continue
-        # Sorting reports hugepages first, because a change in them also changes the allocatable memory.
+        # Sort by name, so that hugepages come before memory. A change of hugepages also changes the
+        # allocatable memory, and the cause should be reported first.
         for type_, table in sorted(tables.items()):
             was = node.memory_map[type_]
             for what, before, now in (

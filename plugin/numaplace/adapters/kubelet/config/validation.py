@@ -38,10 +38,12 @@ from numaplace.core.topology_manager.options import V1_38
 
 @dataclass(frozen=True, slots=True)
 class StartFailure:
-    """One reason why the kubelet does not start: the key, what is wrong, and the upstream function.
+    """One reason why the kubelet does not start.
 
-    ``advice`` says what to do, if correcting the key is not enough. ``certain`` is false if the failure
-    depends on the kubelet's exact version, and that version is unknown.
+    ``key`` is the key in the configuration, and ``text`` says what is wrong with it. ``source`` names the
+    function in the kubelet's code that makes the check. ``advice`` says what to do, if correcting the key is
+    not enough. ``certain`` is false if the failure depends on the kubelet's exact version, and that version
+    is unknown.
     """
 
     key: str
@@ -77,8 +79,7 @@ _RANGES: Mapping[str, tuple[int, int | None]] = {
 }
 """The lowest and highest value of each key; ``None`` for no limit.
 
-For most keys, 0 selects the default. It is therefore allowed even where the kubelet requires a positive
-value.
+For most keys, 0 selects the default. So 0 is allowed even where the kubelet requires a positive value.
 """
 
 _CHOICES: Mapping[str, tuple[str, ...]] = {
@@ -109,7 +110,7 @@ _ENFORCEMENTS = {
     "kube-reserved": "kubeReservedCgroup",
     "kube-reserved-compressible": "kubeReservedCgroup",
 }
-"""What ``enforceNodeAllocatable`` may list, and the key that each needs."""
+"""The valid entries of ``enforceNodeAllocatable``, each with the key that must then also be set, if any."""
 
 _SHUTDOWN = ("shutdownGracePeriod", "shutdownGracePeriodCriticalPods")
 _PULL_POLICIES = (
@@ -266,7 +267,7 @@ def _images(document: Document) -> Problems:
 
 
 def _taints(document: Document) -> Problems:
-    """Follow ``taints.CheckTaintValidation``."""
+    """Yield the invalid entries of ``registerWithTaints``, as ``taints.CheckTaintValidation`` does."""
     listed = document.get("registerWithTaints")
     for number, taint in enumerate(listed if isinstance(listed, list) else ()):
         given = taint if isinstance(taint, dict) else {}
