@@ -1,5 +1,5 @@
-"""The daemon's JSON endpoints: one type for each, shared by the daemon and the commands, and one client.
+"""The types of the daemon's JSON endpoints, and an HTTP client that reads them.
 
-Commands also read daemons of other versions. So fields are never renamed or removed, a new field has a
-default, and unknown fields are ignored.
+The daemon and the CLI commands share these types. Commands also read daemons of other versions. So fields are
+never renamed or removed, a new field has a default, and unknown fields are ignored.
 """

@@ -1,4 +1,4 @@
-"""The part of ``/state`` that ``explain`` needs, besides the allocations, to predict an admission."""
+"""A part of the daemon's ``/state`` response. ``numaplace explain`` uses it to predict a pod's admission."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from numaplace.core.state.view import NodeView
 class Admission(Record, frozen=True):
     """The facts about a node that are needed to predict whether its kubelet admits a pod.
 
-    Together with the allocations, which ``/state`` has already, they make up a
-    ``core.explain.cause.KnownNode``.
+    Other parts of ``/state`` have the node's allocations. ``known_node`` combines these facts with the
+    allocations.
 
     - ``problem`` says why admissions cannot be predicted, and is empty if they can.
     - ``distances`` are the NUMA distances. They are present only under ``prefer-closest-numa-nodes``.

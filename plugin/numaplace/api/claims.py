@@ -1,4 +1,4 @@
-"""``/claims``: the node's DRA devices and their holders, for ``inspect`` and ``doctor``."""
+"""``/claims``: the node's DRA devices and the pods that hold them, for ``inspect`` and ``doctor``."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ class ClaimingPod(Record, frozen=True):
 class ClaimsStatus(Endpoint, frozen=True):
     """The response of ``/claims``.
 
-    ``codes`` has the result of the daemon's last request to the API server for each API resource, such as
-    ``OK`` or ``403``.
+    ``codes`` maps each API resource that the daemon reads to the result of the last request for that
+    resource. A result is a code such as ``OK`` or ``403``.
     """
 
     PATH: ClassVar[str] = "/claims"

@@ -44,7 +44,7 @@ class DaemonClient:
         return cls(f"http://{f'[{host}]' if ':' in host else host}:{port}", timeout_seconds=timeout_seconds)
 
     async def request(self, path: str) -> tuple[int, bytes]:
-        """Return the status and the body. Raises ``PeerError`` without a complete response."""
+        """Return the status and the body. Raises ``PeerError`` if no complete response arrives."""
         from numaplace.adapters.apiserver.connection import fetch
 
         return await fetch(self._base + path, limit_bytes=MAX_BYTES, timeout_seconds=self._timeout_seconds)

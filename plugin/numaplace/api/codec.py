@@ -1,4 +1,4 @@
-"""The base class of all responses, and their JSON encoding."""
+"""The base classes of the daemon's HTTP responses, and their JSON encoding."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Endpoint(Record, frozen=True):
 
 
 def encode(response: object) -> bytes:
-    """Return indented JSON. Undecodable bytes of a file name become ``?``."""
+    """Return indented JSON. If a file name in the response is not valid UTF-8, its bad bytes become ``?``."""
     try:
         return msgspec.json.format(msgspec.json.encode(response), indent=2)
     except UnicodeEncodeError:

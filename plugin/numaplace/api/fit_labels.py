@@ -1,6 +1,7 @@
 """``/fit-labels``: the labels that the daemon has put on its Node.
 
-These *fit labels* tell the scheduler which requests the node can still align (``core.scheduling.labels``).
+These *fit labels* tell the scheduler how large a request the node can still serve with NUMA alignment
+(``core.scheduling.labels``).
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""``/nri``: the containers that numaplace has pinned. CPUs are in the kernel's list format."""
+"""``/nri``: the containers that numaplace has pinned to CPUs through NRI, the runtime's plugin interface.
+
+Sets of CPUs are in the kernel's list format, such as ``0-3,8``.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from numaplace.api.codec import Endpoint, Record
 
 
 class NriContainer(Record, frozen=True):
-    """A pinned container. Without ``memory_nodes``, its memory may come from any NUMA node."""
+    """A pinned container. If ``memory_nodes`` is empty, its memory may come from any NUMA node."""
 
     namespace: str
     pod: str

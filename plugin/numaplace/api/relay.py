@@ -17,13 +17,14 @@ from numaplace.core.model.names import ResourceName
 class VendorPlugin(Record, frozen=True):
     """The vendor's device plugin behind one relayed resource.
 
-    - ``state`` is ``waiting``, ``serving``, ``away`` or ``hanging``. The plugin has been in that state for
-      ``for_seconds``.
+    - ``state`` is ``waiting`` until the first plugin registers, and then ``serving``. It is ``away`` while
+      the plugin is unavailable, and ``hanging`` while the plugin does not respond. The plugin has been in
+      that state for ``for_seconds``.
     - ``pre_start`` and ``preferred`` are the plugin's options for PreStartContainer and
       GetPreferredAllocation.
     - ``attached`` is true if the plugin has registered with the kubelet, and not with numaplace.
-    - ``bypasses`` counts how often in the last hour the kubelet was found to have allocated devices without
-      calling the attached daemon.
+    - ``bypasses`` counts the bypasses of the last hour. In a *bypass*, the kubelet allocates devices without
+      calling numaplace, although numaplace is attached.
     """
 
     resource: ResourceName
@@ -54,7 +55,7 @@ class NotAttached(StrEnum):
 
 
 class UnattachedResource(Record, frozen=True):
-    """A resource to whose plugin numaplace has not attached, although ``relay.attach`` is on."""
+    """A resource for which attaching is enabled (``relay.attach``), but numaplace has not attached."""
 
     resource: ResourceName
     code: str = ""

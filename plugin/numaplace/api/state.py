@@ -1,8 +1,8 @@
 """``/state``: a node's allocations as JSON, for the commands ``nodes``, ``fit``, ``report`` and ``inspect``.
 
-The daemon writes the response from a ``NodeView``, and the commands rebuild a ``NodeView`` from it. Other
-daemons may read this endpoint, so the response counts devices, and never contains their ids. The reader
-invents numbers as ids.
+The daemon writes the response from a ``NodeView``, and the commands rebuild a ``NodeView`` from it. The
+daemons of other nodes may read this endpoint. So the response only counts devices, and never reveals their
+ids. A command that reads the response gives each device an invented number as its id.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ DRA = "dra"
 """The value of ``InactiveFeature.part`` if the response lacks devices that pods have through DRA claims."""
 
 STEERING = "steering"
-"""The value of ``InactiveFeature.part`` if steering is off for a reason that an operator has to remove.
+"""The value of ``InactiveFeature.part`` if steering is off until an operator fixes the cause.
 
 ``core.steering`` explains steering.
 """
@@ -116,7 +116,7 @@ class DeviceGroup(Record, frozen=True):
     - ``positions`` counts the devices at each *position*. A position is a PCI path in which numbers replace
       the addresses (see ``_positions_of``).
     - ``unit`` says which hardware one device stands for, such as a whole card or a time slice.
-    - ``hives`` has, for each position of an AMD GPU, a number that identifies its XGMI hive, a group of
+    - ``hives`` maps the position of each AMD GPU to the number of its XGMI hive. A *hive* is a group of
       directly linked GPUs.
 
     Older daemons omit ``allocated``, ``positions`` and ``unit``.
@@ -212,22 +212,22 @@ class State(Endpoint, frozen=True):
       the Topology Manager's own options.
     - ``memory`` is the allocatable NUMA memory, and ``machine_memory`` is the physical memory.
     - ``packed_replicas`` and ``spread_replicas`` are those ``pods`` that are replicas of a service
-      (``core.scheduling.choice``). A replica is in ``packed_replicas`` if its labels select or record the
-      node affinity ``pack``, and otherwise in ``spread_replicas``.
+      (``core.scheduling.choice``). A replica is in ``packed_replicas`` if its labels show that it asks for,
+      or was given, numaplace's node affinity ``pack``. The other replicas are in ``spread_replicas``.
     - ``batch_schedulers`` names the schedulers that have placed or admitted some of the ``pods``: ``KAI``,
       ``Kueue`` or ``Volcano``.
     - ``claimed`` are the resources of DRA drivers.
-    - ``served`` are the resources that the kubelet gets from numaplace.
+    - ``served`` are the resources for which the kubelet calls numaplace as the device plugin.
     - ``vendor_chooses`` are the resources for which a vendor's plugin makes the final choice of devices.
     - ``without_plugin`` has the Node's extended resources that have no devices.
-    - ``strategy`` is for resources without an entry in ``strategies``.
-    - ``nri`` is true if numaplace manages the CPUs. ``follows_cpus`` is true if the daemon can put devices
-      beside the CPUs that it predicts.
+    - ``strategy`` is the NUMA allocation strategy of each resource that has no entry in ``strategies``.
+    - ``nri`` is true if numaplace manages the CPUs. ``follows_cpus`` is true if the daemon can predict a
+      container's CPUs, and choose devices on the same NUMA nodes.
     - ``gated`` is true if a binding gate announces pods to the daemon (``api.turn``). ``pods_wait`` is true
       if the gate has seen a pod or namespace with the label ``numaplace.io/wait-for-alignment``.
     - ``flat_bus`` is true if a virtual machine hides which GPUs and NICs share a switch.
     - ``strict`` is true if ``placement.policy`` rejects pods.
-    - ``age_seconds`` is the time since the kubelet's List.
+    - ``age_seconds`` is the age of the PodResources List from which the allocations come.
     - ``prefers_closest`` is the setting ``preferClosestNUMANodes``.
 
     Older daemons omit ``packed_replicas``, ``strict``, ``age_seconds``, ``follows_cpus``, ``vendor_chooses``,
@@ -361,8 +361,8 @@ def _write_memory(blocks: Iterable[MemoryBlock]) -> tuple[Memory, ...]:
 def _positions_of(located: LocatedResources) -> _Positions:
     """Return each device's PCI path, with numbers in place of the addresses.
 
-    The PCIe level between any two devices is preserved. Real addresses are avoided, because an address can be
-    a device's id.
+    The paths still show how close any two devices are in the PCIe tree. Real addresses are avoided, because
+    an address can be a device's id.
     """
     numbers: dict[str, dict[str, int]] = defaultdict(lambda: defaultdict(count().__next__))
     found = {}
@@ -507,8 +507,9 @@ class _NumberedDevices:
     """Invents ids for the devices that a response only counts, and assigns these ids to the containers.
 
     Two containers may hold the same device. ``HeldDevices.numbers`` then shows which device each container
-    has. If the response lacks these numbers, the devices in use are assigned in order, starting again with
-    the first when all are assigned. ``unlisted`` has the devices in use that were assigned to no container.
+    has. If the response lacks these numbers, the devices in use are assigned in order. When all of them are
+    assigned, the assignment starts again with the first device. ``unlisted`` has the devices in use that were
+    assigned to no container.
     """
 
     def __init__(self, state: State) -> None:
@@ -528,7 +529,8 @@ class _NumberedDevices:
             ids = [DeviceId(str(number)) for number in islice(numbers, group.healthy + group.unhealthy)]
             self._ids.append(ids)
             if group.allocated is None:
-                # An older daemon does not report the health of held devices: assume the healthy ones first.
+                # An older daemon does not report the health of held devices. Assume that containers hold the
+                # healthy devices before any unhealthy ones.
                 in_use = ids[: listed[key] + group.unlisted]
             else:
                 in_use = ids[: min(group.allocated, group.healthy)]

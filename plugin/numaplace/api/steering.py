@@ -1,8 +1,10 @@
 """``/steering``: the devices that steering publishes without topology, and the reasons for not steering.
 
-``core.steering`` defines the terms, and docs/internals/http-api.md describes the keys.
+*Steering* leads the kubelet to the NUMA node that the strategy prefers. To do so, numaplace publishes the
+free devices of other NUMA nodes without topology. ``core.steering`` defines the terms, and
+docs/internals/http-api.md describes the keys.
 
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+The *marker* is a placeholder device. A pod without real devices requests it in order to be steered.
 """
 
 from __future__ import annotations
@@ -47,8 +49,8 @@ class Withheld(Record, frozen=True):
 class NotWithheld(Record, frozen=True):
     """A reason why steering does not withhold the topology of further devices.
 
-    ``reason`` is a stable code, and ``text`` explains it. ``resources`` are the affected resources. If it is
-    empty, the reason applies to all resources.
+    ``reason`` is a stable code, and ``text`` explains it. ``resources`` are the affected resources. If
+    ``resources`` is empty, the reason applies to all resources.
     """
 
     reason: str = ""
@@ -88,9 +90,9 @@ class Breaker(Record, frozen=True):
 
 
 class UnsteeredPods(Record, frozen=True):
-    """Running pods that were not steered, for a cause that the user has to remove.
+    """Running pods that were not steered, because of a problem that only the user can fix.
 
-    ``text`` describes the cause, and ``reason`` is its stable code.
+    ``text`` describes the problem, and ``reason`` is its stable code.
     """
 
     reason: str = ""
@@ -108,11 +110,12 @@ class GateUse(Record, frozen=True):
     - ``marked_init_containers`` names the pods that request the marker in an ordinary init container.
     - ``denied_pods`` names the pods for which the scheduler keeps choosing this node, although they do not
       fit.
-    - ``unsteered`` has the running pods that were not steered, grouped by cause. Those that lack the marker
-      are also named in ``unmarked``.
+    - ``unsteered`` has the running pods that were not steered, grouped by cause. If the cause is that a pod
+      does not request the marker, the pod is also named in ``unmarked``.
     - ``contradiction`` describes any evidence that numaplace's model of the kubelet is wrong. While there is
       such evidence, no pod's binding is denied.
-    - ``ignored_waits`` names the node's pods that could not wait for alignment, each with the cause.
+    - ``ignored_waits`` names the node's pods whose label ``numaplace.io/wait-for-alignment`` had no effect,
+      each with the cause.
     """
 
     requests: int = 0
@@ -130,8 +133,9 @@ class GateUse(Record, frozen=True):
 class Steering(Endpoint, frozen=True, omit_defaults=True):
     """The response of ``/steering``.
 
-    A field that has its default value is omitted from the JSON, as ``kubelet`` and ``breaker`` are in mode
-    ``off``. Fields that must always be present have a default factory, because msgspec never omits those.
+    A field that has its default value is omitted from the JSON. For example, ``kubelet`` and ``breaker`` are
+    omitted in mode ``off``. Fields that must always be present have a default factory, because msgspec never
+    omits a field that has a factory.
 
     ``shapes`` and ``shapes_source`` repeat ``requests`` and ``requests_source`` under the names that they had
     in the first release. ``separated_pods`` are the pods that span several NUMA nodes only because each of

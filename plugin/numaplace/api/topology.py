@@ -1,4 +1,4 @@
-"""``/topology``: the PCI paths of devices, and each container's pairs of GPU and NIC."""
+"""``/topology``: the PCI paths of devices, and which GPU is paired with which NIC in each container."""
 
 from __future__ import annotations
 

@@ -6,9 +6,10 @@ devices' topology in such a way that the kubelet aligns this pod on the chosen N
 
 A pod is *split* if its resources come from more NUMA nodes than necessary.
 
-The response has status 200 for every ``Verdict``. Other statuses: 400 for a malformed request, 403 for a
-client that is not the gate, 404 if the endpoint is off, 413 above ``MAX_REQUEST_BYTES``. The gate allows the
-binding in all of these cases. If the connection drops before the response, the daemon ends the turn.
+The response has status 200 for every ``Verdict``. The status is 400 for a malformed request, 403 for a client
+that is not the gate, 404 if the endpoint is off, and 413 for a request above ``MAX_REQUEST_BYTES``. After any
+of these four errors, the gate allows the binding. If the connection drops before the response, the daemon
+ends the turn.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ MAX_WAIT_SECONDS: Final = 8.0
 """The upper limit of ``TurnRequest.wait_seconds``. A larger value is reduced to this one."""
 
 NO_WAIT_SECONDS: Final = 0.001
-"""The ``wait_seconds`` of a pod that is announced although it cannot wait for a turn."""
+"""The ``wait_seconds`` that the gate sends if it announces a pod, but cannot wait for the pod's turn."""
 
 WAIT_LABEL: Final = "numaplace.io/wait-for-alignment"
 """The label, on a pod or a namespace, that says how long a pod should stay Pending to avoid being split."""
@@ -44,17 +45,22 @@ class Verdict(StrEnum):
     The daemon gives this verdict only if the request has ``AlignmentWait.hold``.
     """
     BUSY = "busy"
-    """No turn could start in time, or too many pods wait. The pod is neither steered nor checked."""
+    """No turn could start in time, or too many pods wait.
+
+    The daemon does not influence the pod's NUMA nodes, and has not checked whether the pod fits.
+    """
     UNAVAILABLE = "unavailable"
     """The daemon cannot take the pod yet.
 
-    Either a resource of the pod is not registered with the kubelet, or the pod waits for alignment and the
-    daemon cannot tell whether it would be split.
+    There are two causes:
+
+    - A resource of the pod is not registered with the kubelet.
+    - The request has ``AlignmentWait.hold``, and the daemon cannot tell whether the pod would be split.
     """
 
 
 class Alignment(StrEnum):
-    """When the node can align a pod."""
+    """When the node can run a pod without splitting it."""
 
     NOW = "now"
     LATER = "later"
@@ -64,7 +70,7 @@ class Alignment(StrEnum):
 class AlignmentWait(Record, frozen=True):
     """Tells the daemon that ``WAIT_LABEL`` is in use, and what the label means for this pod.
 
-    At most one field is set. None is set once the pod's wait is over.
+    At most one field is set. Once the time in the label has passed, no field is set.
 
     - ``hold`` means that the gate denies the binding if the pod would be split.
     - ``exempt`` says why the gate binds the pod even if it would be split.
@@ -105,8 +111,8 @@ class TurnResponse(Record, frozen=True):
     - ``numa_nodes`` are the NUMA nodes on which the pod is expected. It is empty if they are unknown.
     - ``resources`` are the resources that depend on the daemon: while the daemon is down, the kubelet rejects
       pods that request them.
-    - ``alignment`` is a value of ``Alignment``. It is empty unless the daemon has judged the pod for an
-      ``AlignmentWait``.
+    - ``alignment`` is a value of ``Alignment``. It is set only if the request has an ``AlignmentWait``, and
+      the daemon has checked whether the pod would be split.
     """
 
     verdict: str = Verdict.ALLOW.value

@@ -1,7 +1,8 @@
-"""Reads the Nodes, pods and disruption budgets that ``kubectl numaplace fit`` appends to ``--daemons -``.
+"""Parses the Nodes, pods and disruption budgets that ``kubectl numaplace fit`` sends to ``numaplace fit``.
 
 A daemon has no permission to list these objects. So the kubectl plugin lists them with its user's credentials
-(see its ``lines.drain``). It sends only the fields that decide where a pod can run, and no environment
+(see the plugin's ``lines.drain``). The plugin writes them to the command's standard input, after the list of
+daemons for ``--daemons -``. It sends only the fields that decide where a pod can run, and no environment
 variables, arguments or annotations.
 
 Each line has a keyword, followed by fields that are separated by tabs:
@@ -14,8 +15,8 @@ A missing value is an empty field. An object or a list is written as compact JSO
 field are separated by spaces. Unknown keywords and additional fields are ignored, so that a newer plugin can
 add some.
 
-The command runs in a daemon's container, and shares its memory limit. The replicas of a workload have equal
-fields, so the parsed values are cached and shared between them.
+``numaplace fit`` runs in a daemon's container, and shares that container's memory limit. The replicas of a
+workload have equal fields, so the parsed values are cached and shared between them.
 """
 
 from __future__ import annotations
@@ -183,9 +184,9 @@ def _pod(line: PodLine) -> ClusterPod:
 def _spec(line: PodLine, *, is_scheduled: bool) -> tuple[Requests, Constraints, tuple[str, ...]]:
     constraints, unchecked = _constraints(line), tuple(_unchecked(line))
     if affinity := tuple(_pod_term(term, line.namespace) for term in _objects(line.pod_affinity)):
-        # A required pod affinity cannot be checked in two cases. For a running replica, the pods that it
-        # needs may be evicted together with it. For a namespaceSelector, the listing lacks the labels of the
-        # namespaces.
+        # A required pod affinity cannot be checked in two cases. If this pod is already scheduled, the pods
+        # that its affinity needs may be evicted together with it. If the affinity has a namespaceSelector,
+        # the listing lacks the labels of the namespaces.
         if is_scheduled or any(term.namespaces is None for term in affinity):
             unchecked += ("required pod affinity",)
         else:
@@ -261,9 +262,9 @@ def _spread(constraint: _Json, line: PodLine) -> Spread:
 
 
 def _pod_term(term: _Json, namespace: str) -> PodTerm:
-    """Return the term, in which a ``namespaceSelector`` counts as matching all namespaces.
+    """Convert a pod affinity term. A ``namespaceSelector`` is treated as if it matched all namespaces.
 
-    For an anti-affinity that is safe: it can only exclude too many nodes.
+    For an anti-affinity, this simplification is safe, because at worst it excludes too many nodes.
     """
     namespaces = None if "namespaceSelector" in term else tuple(term.get("namespaces") or [namespace])
     return PodTerm(term["topologyKey"], _selector(term.get("labelSelector")), namespaces)

@@ -14,7 +14,7 @@ from numaplace.cli.console import Console, command_parser
 from numaplace.cli.main import COMMANDS
 
 _Words = Mapping[str, Mapping[str, Sequence[str]]]
-"""For each command, its options and subcommands. Each of those maps to the values that it accepts."""
+"""Maps each command to its options and subcommands, and each option to the values that it accepts."""
 
 _BASH = """\
 _numaplace() {{
@@ -52,7 +52,7 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 def _words(command: str) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield the options and actions of a command, with their values."""
+    """Yield each option and subcommand of a command, with the values that may follow it."""
     module = importlib.import_module(COMMANDS[command].module)
     waiting: list[ArgumentParser] = [module.parser()]
     while waiting:

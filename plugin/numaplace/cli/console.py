@@ -29,9 +29,9 @@ _HARMFUL = re.compile(
 
 
 def harmless(text: str, *, colour: bool = False) -> str:
-    """Escape control characters as JSON does. Device ids and messages of other programs may contain them.
+    """Escape control characters as JSON does. They may occur in device ids and in other programs' messages.
 
-    With ``colour``, the escape sequences of the commands' own styles are kept. None of those can hide text.
+    With ``colour``, the escape sequences of the commands' own styles are kept. These styles cannot hide text.
     """
 
     def escape(match: re.Match[str]) -> str:
@@ -50,7 +50,10 @@ class Console:
 
     @property
     def colour(self) -> bool:
-        """Whether to use colours: on a terminal, unless ``NO_COLOR`` is not empty (no-color.org)."""
+        """Whether to use colours. They need a terminal, and a non-empty ``NO_COLOR`` turns them off.
+
+        See no-color.org.
+        """
         return self.out.isatty() and not self.env.get("NO_COLOR") and self.env.get("TERM") != "dumb"
 
     @property
@@ -67,7 +70,10 @@ class Console:
             return None
 
     def config_file(self, given: Path | None) -> Path | None:
-        """Return the daemon's configuration file: the one given, else the environment's, else None."""
+        """Return the path of the daemon's configuration file, or ``None`` if no file is named.
+
+        ``given`` takes precedence over the environment variable ``CONFIG_FILE_ENV``.
+        """
         named = self.env.get(CONFIG_FILE_ENV)
         return given or (Path(named) if named else None)
 

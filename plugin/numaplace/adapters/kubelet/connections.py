@@ -1,9 +1,12 @@
-"""The kubelet's connections to device plugins, from the kernel's table of Unix sockets.
+"""Reads the kubelet's connections to device plugins from the kernel's table of Unix sockets.
 
-No API of the kubelet lists a resource's endpoints. But the kubelet has one connection to each, and closes it
-when the endpoint's ListAndWatch stream ends (``runClient``). Linux creates the server's end of a connection
-in the *client's* network namespace, with the server's address. So the kubelet's ``/proc/PID/net/unix`` has
-a row like this one for each plugin, even if the plugin's pod has its own network::
+An *endpoint* is the socket of a registered device plugin. No API of the kubelet lists a resource's endpoints.
+But the kubelet keeps one connection to each endpoint, until that endpoint's ListAndWatch stream ends
+(``runClient``).
+
+Linux creates the server's end of a connection in the *client's* network namespace, with the server's address.
+So the kubelet's ``/proc/PID/net/unix`` has a row like this one for each plugin, even if the plugin's pod has
+its own network::
 
     Num       RefCount Protocol Flags    Type St Inode Path
     7f6d152d: 00000003 00000000 00000000 0001 03 14847 /var/lib/kubelet/device-plugins/nvidia-gpu.sock
@@ -32,7 +35,10 @@ _CONNECTED = b"03"
 
 @dataclass(frozen=True, slots=True)
 class Connections:
-    """The connections that were read from the file ``table``, as inode numbers by the server's address."""
+    """The connections that were read from the file ``table``.
+
+    ``by_address`` maps the address of each server to the inode numbers of its connections.
+    """
 
     table: Path
     by_address: Mapping[bytes, set[int]]
@@ -43,7 +49,10 @@ class Connections:
 
 
 def kubelet_connections(kubelet_socket: Path, procfs: Path) -> Connections | None:
-    """Return the connections of the kubelet's network namespace; ``None`` if ``procfs`` does not show it."""
+    """Return the connections in the kubelet's network namespace.
+
+    Return ``None`` if ``procfs`` does not show that namespace.
+    """
     # A pod cannot see the kubelet's process, but it can mount the host's /proc/1/net.
     for pid in (trusted_listener(kubelet_socket), 1):
         table = procfs / f"{pid}/net/unix"
@@ -57,7 +66,10 @@ def kubelet_connections(kubelet_socket: Path, procfs: Path) -> Connections | Non
 
 
 def closed_connections(table: Path, inodes: frozenset[int]) -> frozenset[int]:
-    """Return those of the given connections that have been closed, or none if the table cannot be read."""
+    """Return the ``inodes`` whose connections have been closed.
+
+    The result is empty if the table cannot be read.
+    """
     try:
         missing = inodes.difference(*_read(table).values())
         # The kernel returns the table page by page, and can skip a row if another socket closes meanwhile.

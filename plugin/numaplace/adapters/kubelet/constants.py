@@ -21,11 +21,16 @@ REGISTRY_DIRECTORY = "plugins_registry"
 ATTACH_FROM_MINOR = 31
 """The oldest minor version of the kubelet on which numaplace attaches to a plugin (``core.attaching``).
 
-To *attach* is to register as a newer endpoint of the plugin's resource. Returning a resource to its plugin is
-not tested with older versions.
+To *attach* is to register for a resource that the plugin already serves, so that the kubelet calls numaplace
+instead. When numaplace exits, the kubelet must call the plugin again. That step is not tested with older
+kubelets.
 """
 FALLS_BACK_FROM_MINOR = 37
-"""From this version on, the kubelet returns to a resource's older endpoint when a newer one disconnects."""
+"""The first minor version of the kubelet that falls back to an earlier registration.
+
+If two plugins have registered one resource and the newer plugin disconnects, this kubelet calls the older
+plugin again.
+"""
 LIST_LIMIT_BYTES = 4 * 1024 * 1024
 """The largest device list that the kubelet can receive, which is gRPC's default limit.
 

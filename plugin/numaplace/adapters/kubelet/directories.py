@@ -35,7 +35,7 @@ The name is empty if the directory itself has changed, or if the changed file is
 
 @dataclass(slots=True)
 class _Watched:
-    """A watch, and the paths that lead to its directory."""
+    """An inotify watch on one directory. Several ``paths`` may lead to that directory."""
 
     watch: Watch
     paths: set[Path] = field(default_factory=set)
@@ -73,7 +73,7 @@ class DirectoryWatch:
             self._add_watch(self._inotify, directory)
 
     def unfollow(self, directory: Path, changed: Changed) -> None:
-        """Remove a callback, and stop watching the directory if it was the last one."""
+        """Remove a callback, and stop watching the directory if no callback is left for it."""
         followers = self._followers.get(directory, set())
         followers.discard(changed)
         if not followers:
@@ -148,9 +148,9 @@ class DirectoryWatch:
 
 
 def _is_special(directory: Path, event: Event) -> bool:
-    """Return whether the event's file is not a regular file, but for example a device, pipe or socket.
+    """Return whether the event concerns a file that is not regular, such as a device, pipe or socket.
 
-    Writing to such a file, as to ``/dev/null``, does not change it.
+    A write does not change such a file. ``/dev/null`` is an example.
     """
     try:
         mode = os.lstat(directory / (event.name or "")).st_mode

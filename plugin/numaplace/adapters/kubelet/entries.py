@@ -22,7 +22,8 @@ _MAX_VARINT_BITS = 70
 _PACKED_BYTES_PER_FIELD = 8
 """A packed list of numbers counts as one field for every 8 bytes on the wire.
 
-Each of those bytes may be a number, which takes up to 8 bytes of memory once it is parsed.
+The list must be counted, because each byte on the wire may encode a whole number. Once it is parsed, that
+number takes up to 8 bytes of memory.
 """
 
 _VARINT, _EIGHT_BYTES, _DELIMITED, _GROUP_START, _GROUP_END, _FOUR_BYTES = range(6)
@@ -84,7 +85,10 @@ def _packed_in(kind: Descriptor) -> frozenset[int]:
 
 
 def _varint_at(raw: bytes, position: int) -> tuple[int, int]:
-    """Return the varint at the position and its end; ``_MalformedError`` if it is truncated or too long."""
+    """Return the value of the varint at ``position``, and the position after that varint.
+
+    Raises ``_MalformedError`` if the varint is truncated or too long.
+    """
     number = shift = 0
     while shift < _MAX_VARINT_BITS and position < len(raw):
         byte = raw[position]

@@ -1,4 +1,4 @@
-"""Guards for dealing with device plugins: checks of the strings that they send, and private directories."""
+"""Checks the strings that device plugins send, and creates directories that only their owner can use."""
 
 from __future__ import annotations
 

@@ -34,13 +34,13 @@ DRIVER_SOCKETS = f"{REGISTRY_DIRECTORY}/*-reg.sock"
 
 @dataclass(frozen=True, slots=True)
 class SocketOwners:
-    """The resources to which the sockets belong, as far as the sockets' names show."""
+    """Says which sockets belong to which resource, judged only by the sockets' names."""
 
     by_resource: Mapping[ResourceName, Sequence[Path]]
     shared: frozenset[Path]
     """The sockets whose names fit several resources."""
     unknown: frozenset[Path]
-    """The sockets that may belong to any resource, because their names fit no resource and no driver."""
+    """The sockets whose names fit no resource and no CSI or DRA driver. They may belong to any resource."""
 
     def surplus(
         self, *, served: Collection[ResourceName], is_endpoint: Callable[[Path], object] = has_listener
@@ -52,9 +52,9 @@ class SocketOwners:
         harmless if the kubelet also has the resource ``devices.kubevirt.io/kvm``. If the unknown
         ``shared-gpu.sock`` then appears without a third resource, both unknown sockets are returned.
 
-        ``served`` are resources whose server is known, for example because numaplace serves them itself. They
-        cannot explain an unknown socket, but a socket that is named after one of them is still not unknown.
-        ``is_endpoint`` tests whether a socket is in use.
+        ``served`` are resources whose server is known, for example because numaplace serves them itself. An
+        unknown socket cannot belong to these resources. A socket whose name fits a served resource still
+        counts as known. ``is_endpoint`` tests whether a socket is in use.
         """
         without_socket = [
             resource
@@ -72,8 +72,9 @@ def socket_owners(
 ) -> SocketOwners:
     """Match sockets with resources by their names. This does no I/O.
 
-    Pass all of the kubelet's resources, because the sockets of a missing resource count as unknown. If
-    ``named`` has a glob pattern for a resource, it is used instead of the known plugins' socket names.
+    Pass all of the kubelet's resources, because the sockets of a missing resource count as unknown. ``named``
+    can give a glob pattern for a resource's socket. That pattern replaces the socket names that numaplace
+    knows for the resource.
     """
     found = {}
     for resource in resources:
@@ -90,10 +91,11 @@ def socket_owners(
 def certain_sockets(
     resources: Collection[ResourceName], directories: Iterable[Path], *, named: Mapping[ResourceName, str]
 ) -> dict[ResourceName, Path]:
-    """Return the socket of each resource that matches exactly one socket, which no other resource matches.
+    """Return the socket of each resource whose socket is certain.
 
-    numaplace attaches only to such a socket. The ``plugins_registry`` beside each directory is read too.
-    ``named`` is as in ``socket_owners``. This reads directories, and never raises.
+    A socket is *certain* if it is the resource's only match, and matches no other resource. numaplace
+    attaches only to a certain socket. The ``plugins_registry`` beside each directory is read too. ``named``
+    is as in ``socket_owners``. This reads directories, and never raises.
     """
     places = {place for one in directories for place in (one, one.parent / REGISTRY_DIRECTORY)}
     sockets = [path for place in places for path in _sockets_in(place)]
@@ -110,7 +112,7 @@ def certain_sockets(
 
 
 def attaches_from_minor(socket: Path, resource: ResourceName) -> int:
-    """Return the oldest kubelet on which numaplace attaches to the plugin at this socket."""
+    """Return the oldest minor version of the kubelet on which numaplace attaches to this socket's plugin."""
     return ATTACH_FROM_MINOR if can_be_handed_back(socket.name, resource) else FALLS_BACK_FROM_MINOR
 
 
@@ -120,13 +122,13 @@ def socket_names(directories: Iterable[Path]) -> list[str]:
 
 
 def vendor_at(socket: Path, resource: ResourceName) -> str:
-    """Return the name that the chart's ``relay.vendors`` has for the plugin at this socket, or ""."""
+    """Return the name of this socket's plugin in the chart's ``relay.vendors``; empty if it has no name."""
     plugin = own_plugin_at(socket.name, resource)
     return plugin.vendor if plugin else ""
 
 
 def plugin_sockets(directory: Path) -> list[Path]:
-    """Return other plugins' sockets in a device-plugin directory, and in the registry beside it."""
+    """Return other plugins' sockets in a device-plugin directory, and in ``plugins_registry`` beside it."""
     return [*_sockets_in(directory), *_sockets_in(directory.parent / REGISTRY_DIRECTORY)]
 
 

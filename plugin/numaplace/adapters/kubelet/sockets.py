@@ -1,4 +1,4 @@
-"""Unix socket files: their identity, the process that listens at them, and the names of numaplace's own."""
+"""Identifies Unix socket files and the processes that listen at them, and names numaplace's own sockets."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ _CREDENTIALS = struct.Struct("iii")
 class SocketIdentity(NamedTuple):
     """Distinguishes socket files that have had the same path.
 
-    The modification time is included because inode numbers are reused. For a socket, it is the time of
-    creation.
+    The modification time is included because inode numbers are reused. A socket's modification time is the
+    time of its creation.
     """
 
     device: int
@@ -109,7 +109,7 @@ def reachable_path(path: Path) -> Iterator[Path]:
 def foreign_listener(path: Path) -> str:
     """Return why the socket must not be called, or an empty string if it may be.
 
-    It must accept connections, and its listener must run as root or as numaplace's user.
+    The socket must accept connections, and its listener must run as root or as numaplace's user.
     """
     try:
         uid = _listener(path).uid

@@ -1,6 +1,7 @@
 """The kubelet versions with which steering (``core.steering``) was tested, and the parsing of versions.
 
-``make e2e-kubelets`` runs each version in ``TESTED``, and ``e2e/kubelet/get.sh`` parses that line.
+``make e2e-kubelets`` runs each version in ``TESTED``. ``e2e/kubelet/get.sh`` parses the line of this file
+that defines ``TESTED``.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ TESTED_MINORS = tuple(map(minor_of, TESTED))
 def untested_text(version: str, *, allowed: Collection[str] = ()) -> str:
     """Return a clause for a message, which says that this kubelet version was not tested.
 
-    It is empty if the minor version was tested or is in ``allowed``. It is also empty for an empty
+    The clause is empty if the minor version was tested or is in ``allowed``. It is also empty for an empty
     ``version``, which means that the version is unknown.
     """
     minor = minor_of(version)

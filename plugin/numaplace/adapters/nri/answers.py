@@ -1,8 +1,8 @@
 """Handles the container runtime's NRI calls, by decoding them and passing them to a ``Plugin``.
 
-If a plugin returns an error, the runtime fails the operation on the pod or container. If it responds after
-the runtime's timeout (2 s by default), the runtime closes the connection. So this module always responds in
-time. If the plugin fails or is too slow, the response requests no change.
+If a plugin returns an error, the runtime fails the operation on the pod or container. If the plugin responds
+after the runtime's timeout (2 s by default), the runtime closes the connection. So this module always
+responds in time. If the plugin fails or is too slow, the response requests no change.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ that it delivers.
 ENVIRONMENT_SHARE = 0.4
 """Finding a new container's environment variables may take this fraction of the plugin's time limit.
 
-This time is not deducted from the plugin's time limit, so a slow lookup cannot make the plugin late.
+The lookup runs first, and the plugin still gets its whole time limit afterwards. So a slow lookup cannot make
+the plugin late.
 """
 MAX_LISTED = 100_000
 """The most pods and containers that Synchronize may list.
@@ -216,7 +217,7 @@ class Answers:
         await self._plugin.remove_pod(_decode_request(payload)[0])
 
     async def _state_change(self, payload: bytes) -> None:
-        """Handle an event from a runtime before NRI v0.12. Newer runtimes have a separate call for each."""
+        """Handle an event from a runtime before NRI v0.12. Newer runtimes have one method for each event."""
         change = pb.StateChangeEvent.FromString(payload)
         if change.event == Event.POST_START_CONTAINER:
             await self._started(pod_of(change.pod), container_of(change.container))

@@ -22,13 +22,13 @@ from numaplace.util.errors import PeerError
 
 RUNTIME_SERVICE = "nri.pkg.api.v1alpha1.Runtime"
 REGISTRATION_TIMEOUT_SECONDS = 30.0
-"""This is long because the runtime registers plugins one at a time, and each may take up to 5 s."""
+"""This timeout is long because the runtime registers plugins one at a time, and each may take up to 5 s."""
 SOCKET_POLL_SECONDS = 0.2
 """While waiting to reconnect, check this often for a new socket, which ends the wait early."""
 UPDATE_TIMEOUT_SECONDS = 60.0
-"""This is long because UpdateContainers waits for the runtime's other events.
+"""This timeout is long because the runtime finishes its pending events before it handles UpdateContainers.
 
-Each of those may change hundreds of containers.
+Each of those events may change hundreds of containers.
 """
 
 
@@ -105,8 +105,8 @@ class _Session:
                 server = Server(Sender(writer, PLUGIN_STREAM), self._answers.answer, spawn=group.create_task)
                 receivers = {PLUGIN_STREAM: server.receive, RUNTIME_STREAM: client.receive}
                 group.create_task(_read(reader, receivers))
-                # Read before registering, because the runtime may send its first call before it responds to
-                # RegisterPlugin.
+                # Start reading from the socket before registering, because the runtime may send its first
+                # call before it responds to RegisterPlugin.
                 await _register(client, identity)
                 await self._answers.synchronized.wait()
                 group.create_task(self._plugin.reconcile(self._answers.repeated.push))

@@ -1,4 +1,4 @@
-"""Decodes the runtime's messages to values, and encodes the plugin's responses."""
+"""Decodes the container runtime's NRI messages into the types of ``values``, and encodes the responses."""
 
 from __future__ import annotations
 
@@ -62,7 +62,10 @@ def encode_created(adjustment: Adjustment, updates: Iterable[Update]) -> bytes:
 
 
 def encode_variables(variables: Mapping[str, str]) -> bytes:
-    """Return bytes to append to a response to CreateContainer: protobuf merges concatenated messages."""
+    """Return an encoded CreateContainer response that only sets these environment variables.
+
+    The caller can append these bytes to another response, because protobuf merges concatenated messages.
+    """
     env = [pb.KeyValue(key=name, value=value) for name, value in variables.items()]
     return pb.CreateContainerResponse(adjust=pb.ContainerAdjustment(env=env)).SerializeToString()
 

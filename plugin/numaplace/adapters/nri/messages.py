@@ -1,7 +1,7 @@
 """The wire format of ttrpc messages (containerd/ttrpc ``PROTOCOL.md``): a 10-byte header, then the data.
 
-The header has the data's length and the call's id (32 bits each), then a type and flags (8 bits each). It is
-big-endian.
+The header has the data's length and the call's id (32 bits each), then a type and flags (8 bits each). The
+numbers are big-endian.
 """
 
 from __future__ import annotations
@@ -27,8 +27,9 @@ class Message:
     def payloads(self) -> tuple[bytes, bytes]:
         """Return the header and the data, which must be sent as two separate frames (see ``mux``).
 
-        The runtime reads the header through a buffer of 4096 bytes, and fails if the frame is longer than
-        that. It then reads the data with a single read of the data's length.
+        The runtime reads the header through a buffer of 4096 bytes, and fails if the header's frame is longer
+        than the buffer. The runtime then reads all of the data at once, so the data must be in a single
+        frame.
         """
         data = self.data or b""
         return HEADER.pack(len(data), self.call, self.type, 0), data

@@ -3,9 +3,9 @@
 A frame consists of the stream's id, the payload's length (32 bits each, big-endian) and the payload. No
 message opens or closes a stream.
 
-The runtime queues 256 frames for each stream, and closes the connection if there are more. Each of its reads
-must take a whole frame, or it fails. A writer must therefore split its data into frames that match the
-runtime's reads (``messages.Message.payloads``).
+The container runtime queues 256 frames for each stream, and closes the connection if there are more. A read
+in the runtime fails unless it consumes a whole frame. A writer must therefore split its data into frames that
+match the runtime's reads (``messages.Message.payloads``).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ HEADER = struct.Struct(">II")
 MAX_PAYLOAD_BYTES = 10 + (4 << 20)
 """The size of the largest ttrpc message with its header.
 
-Runtimes send frames up to this size, and accept them from NRI v0.12.5.
+Runtimes send frames up to this size. They accept frames of this size from NRI v0.12.5 on.
 """
 
 PLUGIN_STREAM = 1

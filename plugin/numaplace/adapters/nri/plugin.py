@@ -69,7 +69,10 @@ class Plugin(Protocol):
     async def update_container(
         self, pod: Pod, container: Container, requested: Resources
     ) -> Sequence[Update]:
-        """Return updates. An update of this container itself overrides the ``requested`` resources."""
+        """Handle a request to change a container's resources, and return updates of any containers.
+
+        An update of this container itself overrides the ``requested`` resources.
+        """
 
     async def stop_container(self, pod: Pod, container: Container) -> Sequence[Update]:
         """Note that a container has stopped, for any reason, and return updates of other containers."""
@@ -77,7 +80,7 @@ class Plugin(Protocol):
     async def remove_container(self, pod: Pod, container: Container) -> None: ...
 
     async def stop_pod(self, pod: Pod) -> None:
-        """Note that a sandbox has stopped: its pod has terminated, or gets another sandbox."""
+        """Note that a pod's sandbox has stopped. Either the pod has terminated, or it gets a new sandbox."""
         del pod
 
     async def remove_pod(self, pod: Pod) -> None: ...
@@ -85,14 +88,14 @@ class Plugin(Protocol):
     async def reconcile(self, push: Callable[[Sequence[Update]], None]) -> None:
         """Do background work. This is started after ``synchronize``, and cancelled when the connection ends.
 
-        Updates that are passed to ``push`` are sent at once if the runtime allows it, and otherwise with the
-        next response.
+        Call ``push`` to update containers. The updates are sent at once if the runtime accepts unsolicited
+        updates. Otherwise they are added to the next response.
         """
         del push
 
 
 class Environment(Protocol):
-    """Adds environment variables to new containers, whether or not the plugin changes them."""
+    """Adds environment variables to new containers. It works independently of ``Plugin.create_container``."""
 
     async def missing(
         self, key: tuple[str, str], name: str, *, uid: str, env: Iterable[str], limit_seconds: float

@@ -1,8 +1,9 @@
-"""Repeats the updates of starting containers once they have started, because the runtime may lose them.
+"""Sends the updates of a starting container again once the container has started.
 
+An *update* is an NRI plugin's change to a container's CPUs or memory nodes. While a container is starting,
 containerd can lose an update in two ways, and reports no error for either:
 
-- If it has not stored the container yet, it skips the update.
+- If containerd has not stored the container yet, it skips the update.
 - If the container is stored but not yet running, the update changes only the OCI spec, which runc may have
   read already (``updateContainerResources``).
 """
@@ -87,9 +88,10 @@ class RepeatedUpdates:
             await self.between_calls.wait()
             self._any_due.clear()
             if due := self.with_due(()):
-                # The runtime may process this call after a later response of the plugin. The call's older
-                # values would then overwrite the newer ones. So treat these containers as starting: any
-                # update that is sent for them during the call is repeated afterwards.
+                # While this call is pending, the plugin may send newer values in a response. The runtime may
+                # apply that response first, and then overwrite it with this call's older values. So treat
+                # these containers as starting: any update that is sent for them during the call is repeated
+                # afterwards.
                 for one in due:
                     self.starting(one.container_id)
                 await send(due)

@@ -1,7 +1,7 @@
 """A ttrpc client and server for unary calls, which are the only kind that NRI uses.
 
-The status codes are those of gRPC. ttrpc has no message that cancels a call, so a response that arrives after
-its caller has given up is dropped.
+ttrpc is containerd's lightweight variant of gRPC, and has the same status codes. ttrpc has no message that
+cancels a call, so a response that arrives after its caller has given up is dropped.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ _NANO = 10**9
 MAX_CALLS = 64
 """The most calls that the runtime may have in flight.
 
-Except for a few events, a runtime waits for each response before its next call.
+A working runtime stays far below this limit. Except for a few kinds of event, it waits for each response
+before it makes the next call.
 """
 
 
@@ -83,7 +84,11 @@ def _payload_of(answer: Message, method: str) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call from the peer. ``timeout_seconds`` is its remaining time when it was sent, or 0 for no limit."""
+    """A call from the peer.
+
+    ``timeout_seconds`` is how long the peer waits for the response, counted from when it sent the call. 0
+    means no limit.
+    """
 
     service: str
     method: str

@@ -117,7 +117,11 @@ class Update(Struct, frozen=True, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class Created:
-    """The result of ``create_container``. ``updates`` may concern only other containers."""
+    """The result of ``Plugin.create_container``.
+
+    ``adjustment`` changes the new container. ``updates`` change other containers, and must not name the new
+    container.
+    """
 
     adjustment: Adjustment = field(default_factory=Adjustment)
     updates: Sequence[Update] = ()

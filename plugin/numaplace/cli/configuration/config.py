@@ -85,7 +85,10 @@ def check(arguments: Namespace, console: Console) -> int:
 
 
 def hints(config: Config) -> Iterator[str]:
-    """Yield the settings that do not fit the kubelet, as far as its configuration is known here."""
+    """Yield a warning for each of numaplace's settings that does not suit the kubelet's configuration.
+
+    The kubelet's configuration is read only if ``kubelet.configFile`` is set.
+    """
     file, settings = config.kubelet.config_file, None
     if file is not None:
         socket = config.kubelet.device_plugin_directory / KUBELET_SOCKET
@@ -93,7 +96,8 @@ def hints(config: Config) -> Iterator[str]:
             file=file, directory=None, procfs=config.host.procfs, socket=socket
         ).settings
     # If the kubelet's settings are unknown, a configured ``steering.requests`` shows that the user expects a
-    # Topology Manager policy that aligns. Assume restricted, which needs the most settings.
+    # Topology Manager policy that aligns. Assume the policy ``restricted``, because it needs the most
+    # settings in numaplace.
     policy = settings.policy if settings else PolicyName.RESTRICTED if config.steering.requests else None
     own_strategy = settings is not None and NUMA_ALLOCATION_STRATEGY in settings.options
     acts = config.serves or config.gate.service_account

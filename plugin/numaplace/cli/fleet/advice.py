@@ -1,4 +1,4 @@
-"""The advice of ``fit`` and ``report``: the NUMA nodes that could hold a container, and the caveats.
+"""For ``fit`` and ``report``: finds the NUMA nodes that could hold a container, and what may go wrong.
 
 Those NUMA nodes are called the *room* (``core.explain.room``). A *doubt* is a reason why a new pod might be
 placed elsewhere although the room exists. *Claimed* devices are those that pods get through DRA claims.
@@ -70,7 +70,7 @@ def advise(state: State, view: NodeView, *, request: Amounts, but: Collection[Po
 def _vendor_may_split(
     view: NodeView, after: Snapshot, *, resource: ResourceName, counted: Amounts, mask: int
 ) -> bool:
-    """Return whether the plugin can choose devices that the container's other resources cannot follow.
+    """Return whether the vendor's plugin may choose devices away from the container's other resources.
 
     The answer depends on what the container requests:
 
@@ -108,7 +108,10 @@ def _first_fit_doubts(state: State, after: Snapshot, *, request: Amounts, mask: 
 
 
 def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
-    """Yield a doubt if the request has claimed devices and other resources, which are chosen separately."""
+    """Yield a doubt if the request has both claimed devices and other resources.
+
+    The scheduler chooses the claimed devices, and the kubelet does not align the other resources with them.
+    """
     claimed = [name for name in state.claimed if name in request]
     if not claimed or len(claimed) == len(request) or state.nri:
         return
@@ -122,10 +125,11 @@ def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
 def _policy_doubts(state: State, counted: Amounts, *, may_stray: Collection[ResourceName]) -> Iterator[str]:
     """Yield the doubts on a node whose kubelet is not known to align resources.
 
-    ``counted`` has the requested resources that have NUMA nodes. ``may_stray`` are those that also have free
-    devices outside the room.
+    ``counted`` has the requested resources that have NUMA nodes. ``may_stray`` are the requested resources
+    that have free devices outside the room.
     """
-    # The oldest daemons report only the resources of their configuration.
+    # Daemons of the earliest versions do not report ``served``. They name only their configured resources, as
+    # the keys of ``strategies``.
     served = state.served if state.served or state.plugins else state.strategies
     if unserved := [name for name in may_stray if name not in served]:
         yield (

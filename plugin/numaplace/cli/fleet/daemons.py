@@ -1,4 +1,7 @@
-"""Reads the state of the nodes for ``nodes``, ``fit`` and ``report``: this one, or those of ``--daemons``."""
+"""Reads the daemons' ``/state`` for the commands ``nodes``, ``fit``, ``report`` and ``assess``.
+
+By default, only the daemon on this machine is read. With ``--daemons``, the nodes in that list are read.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +32,10 @@ MAX_CONCURRENT_REQUESTS = 256
 _Source = bytes | str | PeerError
 """What is known about one node before it is decoded.
 
-This is its compressed ``/state`` response, or the error of a failed request, or text from its line in
-``--daemons``. That text is the daemon's URL, or ``!`` followed by an error message.
+- ``bytes`` are the node's compressed ``/state`` response.
+- A ``PeerError`` is the error of a failed request.
+- A ``str`` comes from the node's line in ``--daemons``. It is the daemon's URL, or ``!`` followed by an error
+  message.
 """
 
 
@@ -51,8 +56,9 @@ class FleetNode:
 class Fleet:
     """The nodes by name.
 
-    The commands run in a daemon's container, and share its memory limit. So each iteration decodes the nodes
-    one at a time, and callers should keep their results instead of the nodes.
+    The commands run in a daemon's container, and share that container's memory limit. So each iteration
+    decodes the nodes one at a time. A caller should keep only the results that it computes from a node, and
+    not the decoded node.
     """
 
     _sources: Mapping[str, _Source]
@@ -81,8 +87,9 @@ def add_fleet_options(parser: ArgumentParser) -> None:
 def read_fleet(arguments: Namespace, console: Console) -> Fleet:
     """Read the state of the nodes.
 
-    Raises ``InputError`` if the list in ``--daemons`` is invalid. Raises ``PeerError`` if the local daemon,
-    or all other daemons, cannot be read.
+    Raises ``InputError`` if the list in ``--daemons`` is invalid. Without that option, raises ``PeerError``
+    if the local daemon cannot be read. If the list has several URLs, raises ``PeerError`` unless at least two
+    daemons respond, because one of them may be the local daemon.
     """
     if arguments.daemons is None:
         name, client = console.env.get(NODE_NAME_ENV) or platform.node(), local_daemon(arguments, console)

@@ -1,7 +1,10 @@
 """The totals over all nodes with which ``report`` and ``assess`` summarize a cluster.
 
-They count the GPUs that have a nearby NIC, the GPU nodes on which no GPU is in use, and the *split*
-containers, which are on more NUMA nodes than they need.
+There are three totals:
+
+- The GPUs that have a nearby NIC.
+- The GPU nodes on which no GPU is in use.
+- The *split* containers, which are on more NUMA nodes than they need.
 """
 
 from __future__ import annotations
@@ -38,13 +41,16 @@ class FleetFigures:
         self.near += near_gpus(snapshot, located, flat_bus=node.state.flat_bus)
         self.split += split_containers(snapshot, located)
         room = gpu_room(snapshot, located)
-        # Pods can have claimed GPUs that the daemon does not see.
+        # This daemon cannot see DRA claims. The node looks empty, but pods may hold its GPUs through claims.
         if room.empty_nodes.count and any(feature.part == DRA for feature in node.state.off):
             room = GpuRoom(Figure(unknown=1))
         self.room += room
 
     def is_known(self, figure: Figure) -> bool:
-        """Return whether the figure is known. It is not if its total is 0 only because data is missing."""
+        """Return whether the figure is known.
+
+        A total of 0 counts as unknown if missing data may be the cause.
+        """
         return bool(figure.total) or (bool(self.read) and not figure.unknown)
 
     def text(self) -> str:

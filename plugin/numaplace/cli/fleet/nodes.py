@@ -1,4 +1,7 @@
-"""``numaplace nodes``: each node's free resources, their strategies, and the inactive features."""
+"""``numaplace nodes``: shows each node's free resources, and the NUMA allocation strategy of each resource.
+
+It also names the features that are enabled but do not work on a node.
+"""
 
 from __future__ import annotations
 

@@ -40,12 +40,16 @@ from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
 
 DATA_AGE = "The data is up to {seconds} s old. Newer pods may be missing."
-"""The last line. The kubectl plugin leaves it out with ``--watch``."""
+"""The report's last line. The kubectl plugin leaves it out with ``--watch``."""
 WAIT_REMEDY = (
     f"label its namespace {WAIT_LABEL}=10m, and then delete the pod. Remove the label once the new pod runs, "
     "or the namespace's other pods wait too"
 )
-"""The advice avoids ``kubectl rollout restart``, which can keep the old pod until the new one is ready."""
+"""The advice for a pod that its controller replaces at once.
+
+The label keeps the new pod Pending until it can be aligned. The advice is to delete the old pod, because
+``kubectl rollout restart`` can keep the old pod until the new pod is ready.
+"""
 REPLICA_DOUBT = (
     f"a replica's replacement can be scheduled before the old pod's devices are free; {WAIT_REMEDY}"
 )
@@ -171,7 +175,8 @@ def _needs_own_room(view: NodeView, amounts: Amounts, *, room: Room) -> bool:
 def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequence[PodKey]) -> bool:
     """Return whether all containers of the pod fit on as few NUMA nodes as this container needs.
 
-    The kubelet admits containers one by one, so the others could take the resources that this one needs.
+    "This container" is the split container in ``found``. The kubelet admits containers one by one, so the
+    pod's other containers could take the resources that this container needs.
     """
     each = [Counter(amounts_with_topology(view.snapshot, one)) for one in found.pod.containers]
     if sum(map(bool, each)) == 1:
@@ -191,7 +196,8 @@ def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequen
     room = find_room(view, whole_pod, but=gone)
     if room.leaving or width(room.mask) != found.needed:
         return False
-    # The mask may be an intersection of hints, which can be narrower than the pod's devices or CPUs.
+    # The Topology Manager intersects the hints of all resources. So ``room.mask`` can have fewer NUMA nodes
+    # than the pod's devices or CPUs need. Check that each resource really fits there.
     after = view.without(gone)
     usages = {name: after.usage(name, room.mask) for name in whole_pod}
     return all(usage.free >= whole_pod[name] for name, usage in usages.items() if usage.allocatable)

@@ -1,7 +1,7 @@
 """Checks the values of a KubeletConfiguration: their types, durations, quantities and eviction thresholds.
 
-A kubelet does not start if a value has the wrong type. This module reimplements the checks of the codec and
-of ``eviction.ParseThresholdConfig`` in kubelet v1.37.2.
+A kubelet does not start if a value has the wrong type. This module reimplements the checks of the
+configuration decoder and of ``eviction.ParseThresholdConfig`` in kubelet v1.37.2.
 """
 
 from __future__ import annotations

@@ -43,7 +43,7 @@ class Found:
 
     ``document`` is the KubeletConfiguration, or ``None`` if there is none. ``path`` has the keys that lead to
     it in the file. ``words`` are the kubelet's command-line arguments. If ``distribution`` is set, that
-    distribution adds its own defaults. ``role`` is the type of a Talos machine.
+    distribution adds its own defaults. ``role`` is the type of a Talos machine, such as ``worker``.
     """
 
     document: dict[str, Any] | None
@@ -58,7 +58,7 @@ class Found:
 
     @property
     def partial(self) -> bool:
-        """Whether the kubelet may have further settings."""
+        """Whether the kubelet may have settings that this file does not show."""
         return self.document is None or bool(self.distribution)
 
     @property
@@ -83,7 +83,7 @@ class Found:
 
     @property
     def memory_known(self) -> bool:
-        """Whether ``completed`` has all the memory that the kubelet reserves."""
+        """Whether the settings in ``completed`` show how much memory the kubelet reserves in total."""
         if not self.distribution or (self.distribution == TALOS and self.stated.get("systemReserved")):
             return True
         return "memory" in mapping(
@@ -178,8 +178,8 @@ def _part(section: Mapping[str, Any], path: tuple[str, ...], flags: str, *, dist
 def _words(arguments: Any) -> tuple[str, ...]:
     """Return the arguments as the words of a command line.
 
-    They may be given as a string, a list of flags, a list of ``{name, value}``, or a mapping from names to
-    values.
+    The arguments may be given as a string, a list of flags, a list of ``{name, value}``, or a mapping from
+    names to values.
     """
     match arguments:
         case {"name": str(name), "value": value}:

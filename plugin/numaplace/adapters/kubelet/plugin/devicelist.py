@@ -1,4 +1,4 @@
-"""The devices of a resource as ListAndWatch publishes them, and a broadcaster for any number of streams."""
+"""Holds the device list of one resource, and passes each new list to all open ListAndWatch streams."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ class DeviceList:
     devices: tuple[Device, ...] = ()
 
     def replaced_by(self, devices: Iterable[Device]) -> DeviceList:
-        """Return the next version with these devices, or this list if it has them in the same order."""
+        """Return a list of these devices with the next version number.
+
+        If the devices and their order are unchanged, return ``self``.
+        """
         devices = tuple(devices)
         return self if devices == self.devices else DeviceList(self.version + 1, devices)
 
@@ -59,7 +62,11 @@ class DeviceListBroadcaster:
         return self.followed and all(one.version is not None for one in self._cursors)
 
     def publish(self, devices: DeviceList) -> None:
-        """Replace the list. Different devices need a different version, which ``replaced_by`` ensures."""
+        """Replace the list.
+
+        If the devices have changed, the new list must have a new version. ``DeviceList.replaced_by`` ensures
+        that.
+        """
         if devices == self._current:
             return
         self._current = devices

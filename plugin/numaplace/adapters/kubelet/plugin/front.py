@@ -1,8 +1,9 @@
 """Registers numaplace with the kubelet *in front of* a vendor's running device plugin.
 
-Both register the same resource. The kubelet then calls numaplace, which forwards the calls, but it still
-takes the device list from the plugin's own stream. This is also called *attaching*. ``core.attaching``
-explains its phases and their order. This module has the steps that need numaplace's gRPC server.
+numaplace and the plugin register the same resource. The kubelet then calls numaplace, which forwards the
+calls to the plugin. The kubelet still takes the device list from the plugin's own stream. This is also called
+*attaching*. ``core.attaching`` explains the phases of attaching and their order. This module implements the
+phases that need numaplace's gRPC server.
 
 A kubelet before 1.37 does not return to the plugin by itself when numaplace exits. With such a kubelet,
 numaplace registers a symbolic link instead of its socket, and then points the link at the plugin's socket.
@@ -59,7 +60,10 @@ class Request(Protocol):
 
 
 class FrontRegistration:
-    """Registers once, and sends no device list. ``watch.run`` must be running in another task."""
+    """One registration of numaplace in front of a plugin. It sends the kubelet no device list.
+
+    ``watch.run`` must be running in another task.
+    """
 
     def __init__(
         self,
@@ -87,9 +91,9 @@ class FrontRegistration:
         self.registered = False
 
     async def run(self) -> None:
-        """Attach, and return after leaving.
+        """Attach to the plugin, and return once numaplace has detached again.
 
-        To stop it, call the request's ``end`` instead of cancelling it.
+        To detach, call ``Request.end``. Do not cancel this coroutine.
         """
         steps: Steps = {
             Phase.STARTING: self._server.start,
@@ -146,7 +150,10 @@ class FrontRegistration:
             raise PeerError(f"{self._server.path.name}: the kubelet has not connected", code="ABORTED")
 
     async def _delay_options(self) -> None:
-        """Delay the response to GetDevicePluginOptions. Until then, the kubelet keeps calling the plugin."""
+        """Delay the response to GetDevicePluginOptions until ``_accept`` allows it.
+
+        The kubelet keeps calling the plugin until it has that response.
+        """
         self._has_options_call = True
         self._watch.notify()
         await self._may_respond.wait()
@@ -176,7 +183,10 @@ class FrontRegistration:
         return cause
 
     async def _end_request_when_lost(self) -> None:
-        """End the request when the kubelet's stream or our socket is gone, or when the server is outdated."""
+        """Make numaplace detach when the kubelet's stream or our socket is gone.
+
+        Also detach when the server has to be replaced (``PluginServer.why_outdated``).
+        """
         server, stream_due_at = self._server, time.monotonic() + _TIMES.stream_start_seconds
 
         def is_lost() -> bool:
@@ -204,8 +214,8 @@ class FrontRegistration:
             await self._server.stop(0)
         if self._register_call is not None:
             # When a registration fails, the kubelet forgets the resource's current client (see
-            # ``attach.registrations``). That must happen before any later registration, or the kubelet would
-            # forget the later one.
+            # ``attach.registrations``). So wait until this Register call has ended. If it failed after a
+            # later registration, the kubelet would forget that later registration.
             await asyncio.wait({self._register_call}, timeout=_TIMES.handover_seconds)
             await end_tasks([self._register_call])
         if self._is_accepted:
@@ -217,11 +227,14 @@ class FrontRegistration:
     async def _divert(self) -> bool:
         """Try to make a kubelet from 1.37 on call the plugin again; return whether an attempt was made.
 
-        Ending numaplace's stream cancels any call that the kubelet has just begun, which rejects its pod. But
-        whenever an endpoint disconnects, the kubelet picks an arbitrary one of the remaining endpoints. So
-        this connects and disconnects a temporary endpoint while the kubelet waits for an Allocate response.
-        The kubelet admits one pod at a time, so it has no other call to cancel. It usually picks the plugin
-        for the following pods. If it does not, numaplace gets another Allocate call, and tries again.
+        When numaplace ends its stream, the kubelet cancels any call that it has just begun, and rejects the
+        pod of that call. So the kubelet should switch to the plugin before the stream ends.
+
+        Whenever an endpoint disconnects, the kubelet picks an arbitrary one of the remaining endpoints. This
+        method therefore connects and disconnects a temporary endpoint. It does so while the kubelet waits for
+        an Allocate response. The kubelet admits one pod at a time, so it has no other call to cancel. The
+        kubelet usually picks the plugin for the following pods. Otherwise numaplace gets another Allocate
+        call, and tries again.
         """
         self._diversions += 1
         if self._diversions > MAX_DIVERSIONS:

@@ -14,14 +14,14 @@ def fallback(
     """Return at most ``size`` distinct ids: the must-include ids, then the available ids in natural order.
 
     If the request can be satisfied at all, the result is a valid response. If too few ids are available, the
-    result has all of them. If ``size`` is below 1, the result is empty.
+    result has all must-include and available ids. If ``size`` is below 1, the result is empty.
     """
     ordered = dict.fromkeys((*must_include, *sorted(available, key=natural_key)))
     return tuple(ordered)[: max(size, 0)]
 
 
 def request_problem(available: Ids, must_include: Sequence[DeviceId], size: int) -> str:
-    """Return why the request cannot have a valid response; empty if it can."""
+    """Return why no response can satisfy the request, or an empty string if the request is valid."""
     if size < 1:
         return f"allocation_size is {size}"
     if len(set(must_include)) > size:

@@ -1,4 +1,6 @@
-"""Keeps one resource's server registered with the kubelet (its ``cm/devicemanager/plugin/v1beta1``).
+"""Keeps the gRPC server of one resource registered with the kubelet.
+
+The kubelet's side is in its package ``cm/devicemanager/plugin/v1beta1``. numaplace runs this loop:
 
     wait for kubelet.sock -> serve on a fresh socket -> Register -> stop the former server -> watch
           ^                                               |                                    |
@@ -9,19 +11,21 @@ The reasons for these steps:
 
 - The kubelet connects to the plugin before it responds to Register, so the server must already run.
 - The kubelet identifies a registration by its socket path, and rejects a path whose stream is still open.
-  Also, grpcio takes over a path that another server owns, and unlinks it when it stops. So each server gets a
-  new socket name.
+  Also, a grpcio server takes over a path that another server owns, and unlinks the path on stopping. So each
+  server gets a new socket name.
 - The kubelet never reopens a ListAndWatch stream, so the end of the stream also needs a new registration. The
   former server stops only after the new one is accepted, so that the resource is served without a gap.
 - When the stream of a former server ends, a kubelet before 1.37 disconnects the new server by mistake. This
   also happens if the former server belonged to another daemon. numaplace then registers once more without a
   pause, which is called a *repair*. If the repair arrives before the kubelet has finished its cleanup, the
-  kubelet drops that registration too, and opens no stream. The server is not told about this, so after a
-  repair it waits only briefly for the stream.
+  kubelet drops that registration too, and opens no stream. The kubelet reports no error for this. So after a
+  repair, numaplace waits only briefly for the stream before it registers again.
 - A starting kubelet deletes all sockets in the directory, including ours, and grpcio does not notice that.
-- The kubelet requests the options only once for each registration.
-- A file event for kubelet.sock can arrive after numaplace has already registered through that socket. So a
-  restart is detected by comparing the socket's identity with the one that was read before connecting.
+- The kubelet requests the options only once for each registration, so changed options need a new
+  registration.
+- A file event for kubelet.sock can arrive after numaplace has already registered through that socket. So an
+  event does not prove a restart. Instead, numaplace notes the socket's inode and creation time before it
+  connects, and later checks whether they have changed.
 """
 
 from __future__ import annotations
@@ -59,7 +63,10 @@ FIRST_PROBE_SECONDS = 0.002
 LONGEST_PROBE_SECONDS = 0.2
 STREAM_ENDED = "the kubelet's stream ended"
 SILENT_SECONDS = 5.0
-"""If the kubelet's socket has no listener for this long, a failure is reported. A restart is quicker."""
+"""If the kubelet's socket has no listener for this long, a failure is reported.
+
+A normal restart of the kubelet takes less time.
+"""
 
 _LOG = logging.getLogger(__name__)
 
@@ -99,7 +106,7 @@ class Registrar:
     ``watch.run`` must be running in another task.
 
     ``before_first`` is awaited before the first registration, once the kubelet listens. ``chance`` returns
-    random numbers from 0 to 1, which vary the pauses between half and all of their length. ``clock`` is
+    random numbers from 0 to 1. They shorten each pause between attempts by up to half. ``clock`` is
     monotonic, in seconds. Raises ``InputError`` if the directory's path is too long for a socket in it.
     """
 
@@ -182,7 +189,10 @@ class Registrar:
             await server.stop(grace_seconds)
 
     def retire(self) -> None:
-        """Keep the current server, but never register again, because that would displace the next daemon."""
+        """Keep the current server, but never register again.
+
+        Another daemon is taking over the node, and a new registration would take the resource away from it.
+        """
         self._retired = True
 
     async def idle(self, timeout_seconds: float) -> None:
@@ -226,7 +236,8 @@ class Registrar:
             stream_due_at = accepted_at
         reason = await self._watch.until(
             lambda: self._why_lost(server, kubelet, stream_due_at),
-            # Only these two conditions need polling. The others change the directory, or wake the watch.
+            # Only these two conditions need polling. Every other cause in ``_why_lost`` wakes the watch, for
+            # example through a change in the directory.
             due=lambda: not server.streams or server.options != self._handler.options,
         )
         self._registered = False
@@ -300,9 +311,10 @@ class Registrar:
             await former.stop(self._times.stop_grace_seconds)
 
     async def _register_unless_socket_lost(self, server: PluginServer, kubelet: SocketIdentity) -> None:
-        """Publish the socket, and register it. Raise ``PeerError`` as soon as a starting kubelet deletes it.
+        """Move the server's socket into the kubelet's directory, and call Register.
 
-        Otherwise that kubelet would try to connect for 10 s before it responds.
+        Raise ``PeerError`` as soon as a starting kubelet deletes the socket. Without this check, the call
+        would fail only after the kubelet has tried for 10 s to connect.
         """
         server.publish()
         registering = asyncio.ensure_future(self._call_register(server, kubelet))

@@ -18,10 +18,13 @@ def plugin_options() -> pb.DevicePluginOptions:
 
 
 def device_list(devices: Iterable[Device]) -> tuple[pb.ListAndWatchResponse, int]:
-    """Return the message, and the number of devices that were dropped from its end to fit the size limit."""
+    """Return the ListAndWatch message, and the number of devices that it omits.
+
+    If the message exceeds the kubelet's size limit, devices are dropped from the end of the list.
+    """
     message = pb.ListAndWatchResponse()
-    # Hundreds of devices differ only in their ids. Reusing one message for all devices with the same NUMA
-    # nodes and health halves the time; ``append`` copies it.
+    # Hundreds of devices differ only in their ids. So all devices with the same NUMA nodes and health reuse
+    # one message, which halves the time. That is safe, because ``append`` copies the message.
     kinds: dict[tuple[tuple[int, ...], bool], pb.Device] = {}
     append = message.devices.append
     for device in devices:
@@ -37,9 +40,9 @@ def device_list(devices: Iterable[Device]) -> tuple[pb.ListAndWatchResponse, int
 
 
 def _topology(nodes: Iterable[int]) -> pb.TopologyInfo | None:
-    """Return ``None`` without a known NUMA node.
+    """Return the topology for a device on these NUMA nodes, or ``None`` if no NUMA node is known.
 
-    The kubelet would treat the id -1 as a NUMA node of its own.
+    The id -1 means "unknown". It is left out, because the kubelet would treat it as a real NUMA node.
     """
     known = [pb.NUMANode(ID=node) for node in nodes if node >= 0]
     return pb.TopologyInfo(nodes=known) if known else None

@@ -41,9 +41,9 @@ def _staging_path(path: Path) -> Path:
 class PluginServer:
     """Serves from ``start`` to ``stop``, and cannot be started again.
 
-    The socket is created in a subdirectory, where a starting kubelet does not delete it, and ``publish``
-    moves it to ``path``. ``on_streams`` is called when a ListAndWatch stream opens or ends. ``in_front`` is
-    passed to ``DevicePluginService``, which explains it.
+    The socket is created in a subdirectory, where a starting kubelet does not delete it. ``publish`` then
+    moves the socket to ``path``. ``on_streams`` is called when a ListAndWatch stream opens or ends.
+    ``in_front`` is passed to ``DevicePluginService``, which explains it.
     """
 
     def __init__(
@@ -74,7 +74,10 @@ class PluginServer:
         return found is None or found != self._socket
 
     def why_outdated(self, directory: Path) -> str:
-        """Return why the kubelet in this directory needs another server; empty if it does not."""
+        """Return why this server must be replaced, or an empty string if it need not be.
+
+        ``directory`` is the kubelet's current device plugin directory.
+        """
         if self.path.parent != directory:
             return "the kubelet's directory changed"
         return "the options changed" if self.options != self._handler.options else ""
@@ -137,8 +140,8 @@ class PluginServer:
 
         await self._service.drain_between_calls(timeout_seconds, begin_to_stop)
         await asyncio.gather(*stopping)
-        # The streams have ended, so only a pending call can delay this. It gets the whole time limit, because
-        # a daemon that has to wait for a CPU responds slowly.
+        # The streams have ended, so only a pending call can delay the stop. That call gets the whole time
+        # limit, because a daemon that has to wait for a CPU responds slowly.
         await self._server.stop(timeout_seconds)
 
     async def stop(self, grace_seconds: float) -> None:

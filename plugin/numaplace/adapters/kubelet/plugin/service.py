@@ -62,12 +62,15 @@ It returns that many ids, among them all must-include ids.
 PREFERRED_LIMIT_SECONDS = 60.0
 """The time limit for the handler's response to GetPreferredAllocation.
 
-It is only a safety net above the handler's own limits. The handler may need up to 10 s for its decision, and
-45 s for calls to vendor plugins.
+The handler has its own, shorter limits, so this limit is only a safety net. The handler may need up to 10 s
+for its decision, and 45 s for calls to vendor plugins.
 """
 
 QUIET_SECONDS = 0.1
-"""A server is idle this long after its last call, because further calls may already be on their way."""
+"""A server counts as idle only when this time has passed since its last call.
+
+Until then, further calls may already be on their way.
+"""
 NO_PODS_SECONDS = 1.0
 """After this long without a call, the kubelet is assumed not to be admitting a burst of pods."""
 LAST_CALL_SECONDS = 12.0
@@ -82,7 +85,8 @@ _Context = aio.ServicerContext[Any, Any]
 class PluginHandler(Protocol):
     """Makes the decisions for one resource. It is called on the event loop, by several RPCs at a time.
 
-    ``board`` has the device list to publish. Each ListAndWatch stream runs within ``following``.
+    ``board`` has the device list to publish. The service enters the context manager ``following`` for as long
+    as a ListAndWatch stream is open.
     """
 
     @property
@@ -110,9 +114,9 @@ class PluginHandler(Protocol):
 class DevicePluginService:
     """The service of one gRPC server. ``on_streams`` is called with the number of open ListAndWatch streams.
 
-    ``in_front`` is given if a vendor plugin stays registered for the same resource (``front``). The service
-    then awaits that function before it sends its options. The service also sends no device list, because that
-    would replace the plugin's list in the kubelet.
+    ``in_front`` is given if a vendor plugin stays registered for the same resource (see the module
+    ``front``). The service then awaits ``in_front()`` before it responds to GetDevicePluginOptions. The
+    service also sends no device list, because its list would replace the plugin's list in the kubelet.
     """
 
     def __init__(
@@ -165,12 +169,15 @@ class DevicePluginService:
     async def drain_between_calls(
         self, timeout_seconds: float, divert: Callable[[], Awaitable[bool]]
     ) -> None:
-        """End the streams when a call is least likely, because the kubelet then cancels its pending calls.
+        """End the streams at a moment when the kubelet is unlikely to have a call pending.
+
+        The moment matters, because the kubelet cancels its pending calls when a stream ends.
 
         While the kubelet is admitting pods, the best moment is right after an Allocate response, because the
         kubelet is then busy writing its checkpoint. ``divert`` is awaited before each such response, and may
-        try to direct the kubelet to another endpoint. If it returns true, the next pods may go to that
-        endpoint, and the streams stay open. If it returns false, the streams end with this response.
+        try to direct the kubelet to another endpoint. If ``divert`` returns true, the next pods may go to
+        that endpoint, and the streams stay open. If ``divert`` returns false, the streams end with this
+        response.
 
         The streams also end after a pause without calls. That pause must be twice as long as the longest
         recent pause, because a shorter one may be only the gap before the next pod. Once ``timeout_seconds``

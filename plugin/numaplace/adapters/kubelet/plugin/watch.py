@@ -1,7 +1,7 @@
 """Watches the kubelet's device plugin directory, to notice when the kubelet restarts or deletes our sockets.
 
-inotify reports changes at once, and a poll every second covers those that it misses. Both only wake the
-waiting tasks, each of which then checks the files for its own condition.
+inotify reports changes at once, and a poll every second covers those that it misses. inotify and the poll
+only wake the waiting tasks. Each task then checks the files itself, to see whether its condition is met.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ See ``writeFile`` in its ``util/store``.
 
 
 class SocketWatch:
-    """The watcher of the directory, which all resources share. It notices changes only while ``run`` runs."""
+    """Watches the directory for all resources. It notices changes only while ``run`` runs."""
 
     def __init__(
         self,
@@ -52,7 +52,10 @@ class SocketWatch:
         self._channels: dict[SocketIdentity, tuple[int, aio.Channel]] = {}
 
     def kubelet(self) -> SocketIdentity | None:
-        """Return the identity of the kubelet's socket, which each restart changes; ``None`` without one."""
+        """Return the identity of the kubelet's socket, or ``None`` if the socket is missing.
+
+        The identity changes at each restart of the kubelet.
+        """
         return socket_identity(self.kubelet_path)
 
     def move(self, directory: Path) -> None:
@@ -73,8 +76,8 @@ class SocketWatch:
         """Wait until ``condition`` returns a value other than ``None``, and return that value.
 
         The condition is checked at once, and after each change. While ``due`` returns true, it is also
-        checked every ``poll_seconds``, so it may depend on the time. It should cost no more than a few
-        ``stat`` calls.
+        checked every ``poll_seconds``, so the condition may depend on the time. A check should cost no more
+        than a few ``stat`` calls.
         """
         self._due.append(due)
         try:
@@ -89,9 +92,10 @@ class SocketWatch:
                 await self.until(lambda: condition() or None)
 
     def next_checkpoint(self) -> Callable[[], Awaitable[object]]:
-        """Return a function that waits until the kubelet has begun to write a new checkpoint after this call.
+        """Return a function that waits until the kubelet begins to write its next checkpoint file.
 
-        Without inotify, that wait may never end.
+        The kubelet records its device allocations in that file. Only a write that begins after the call of
+        ``next_checkpoint`` counts. Without inotify, the wait may never end.
         """
         before = _checkpoint_inodes(self.directory)
         return partial(
@@ -100,10 +104,10 @@ class SocketWatch:
 
     @asynccontextmanager
     async def connected(self, kubelet: SocketIdentity) -> AsyncIterator[aio.Channel]:
-        """Yield a channel to the kubelet, which all resources that are registering at this time share.
+        """Yield a gRPC channel to the kubelet. Resources that register at the same time share one channel.
 
-        Connecting takes most of a registration's time, and a restarted kubelet rejects pods until their
-        resources have registered.
+        Sharing is faster, because connecting takes most of a registration's time. Speed matters, because a
+        restarted kubelet rejects pods until their resources have registered.
         """
         users, channel = self._channels.get(kubelet) or (0, open_channel(self.kubelet_path))
         self._channels[kubelet] = users + 1, channel

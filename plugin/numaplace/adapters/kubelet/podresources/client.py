@@ -3,8 +3,8 @@
 The address ``unix:/path/to/kubelet.sock`` selects a kubelet's socket, and ``fake:DIR`` a directory of
 recorded responses.
 
-The kubelet limits all clients of the node together to 100 calls per second, in bursts of 10. This module does
-not limit its rate; ``numaplace.adapters.kubelet.podresources.poller`` does.
+The kubelet limits all clients of the node together to 100 calls per second, in bursts of 10. This client does
+not limit its own rate of calls. The module ``poller`` beside it does that.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class PodResources(Protocol):
     async def get(self, namespace: str, name: str, *, timeout_seconds: float) -> PodUse | None:
         """Return one pod, or ``None`` if the kubelet does not know it.
 
-        The kubelet responds with a plain error (gRPC ``UNKNOWN``) for an unknown pod. Before 1.36, it does
-        the same if Get is disabled, so ``None`` does not prove that the pod is missing. A kubelet without Get
-        responds with ``UNIMPLEMENTED``. In these cases, fall back to ``list``.
+        The kubelet responds with a plain error (gRPC ``UNKNOWN``) for an unknown pod. Before 1.36, the
+        kubelet sends the same error if Get is disabled. So ``None`` does not prove that the pod is missing. A
+        kubelet without Get responds with ``UNIMPLEMENTED``. In these cases, fall back to ``list``.
         """
 
     async def allocatable(self, *, timeout_seconds: float) -> Allocatable:

@@ -1,8 +1,9 @@
 """Decodes PodResources messages (podresources/v1) into the types of ``core.model.podresources``.
 
 Each List response has every pod of the node, and nearly all of them are unchanged. So ``ListDecoder``
-compares bytes, and parses only the pods that have changed. An identical response gives the same tuple as
-before, and an unchanged pod in a different response gives the same ``PodUse``.
+compares bytes, and parses only the pods that have changed. If the whole response is unchanged, the decoder
+returns the same tuple as before. Otherwise it still returns the same ``PodUse`` object for each unchanged
+pod.
 
 The bytes of an unchanged pod can differ, however. The kubelet iterates over Go maps, whose order varies, to
 list the pods, a container's devices and its CPUs (``containerDevicesFromResourceDeviceInstances`` and
@@ -11,7 +12,7 @@ called a *block* here.
 
 Each serialization of a pod is called a *form*. Go iterates over a small map in one of at most eight orders,
 so a pod has few forms, and the decoder remembers several of them. When a form is unknown, the decoder first
-sorts its entries, because most unknown forms then turn out to be a known pod.
+sorts the pod's devices and CPUs. Most unknown forms then turn out to be a known pod.
 """
 
 from __future__ import annotations
@@ -71,7 +72,11 @@ MAX_CPU = 0xFFFF
 
 @dataclass(slots=True)
 class _KnownPod:
-    """A pod of the previous response, with its sorted serialization and the forms in which it has arrived."""
+    """A pod of the previous response.
+
+    ``ordered`` is its serialization with sorted devices and CPUs. ``forms`` are the serializations in which
+    the kubelet has sent it.
+    """
 
     pod: PodUse
     ordered: bytes
@@ -200,11 +205,14 @@ def _split(raw: bytes) -> list[bytes]:
 
 
 class AllocatableDecoder:
-    """Decodes GetAllocatableResources responses. An unchanged capacity gives the same object as before.
+    """Decodes GetAllocatableResources responses. Such a response is called the node's *capacity*.
+
+    If the capacity is unchanged, the decoder returns the same object as before.
 
     While the daemon is attached to a vendor's plugin (``core.attaching``), it reads the capacity after each
     allocation, but the capacity seldom changes. The kubelet sends one entry for each device, in a new order
-    each time. Sorting those entries as bytes costs a small part of decoding them.
+    each time. So the decoder sorts and compares the entries as bytes, which is much faster than decoding
+    them.
     """
 
     def __init__(self) -> None:
@@ -248,9 +256,10 @@ def _allocatable_of(message: pb.AllocatableResourcesResponse) -> Generator[None,
 
 
 def _with_one_marker(messages: Iterable[pb.ContainerDevices]) -> list[pb.ContainerDevices]:
-    """Keep only the first marker, the placeholder device of steering (``core.steering``).
+    """Return the blocks of all real devices, and the blocks of only the first marker.
 
-    All markers have the same NUMA nodes, and each marker has one block for each of them.
+    A *marker* is a placeholder device that numaplace publishes (``core.steering``). One marker is enough,
+    because all markers have the same NUMA nodes. A marker has one block for each NUMA node.
     """
     kept, first = [], None
     for one in messages:
@@ -297,7 +306,7 @@ def _container(message: pb.ContainerResources) -> ContainerUse:
 
 
 def _devices(messages: Iterable[pb.ContainerDevices]) -> tuple[DeviceBlock, ...]:
-    """Return the device blocks without markers, and sorted, because the kubelet's order varies."""
+    """Return the device blocks, except those of markers. Sort them, because the kubelet's order varies."""
     blocks = [one for one in _blocks(messages) if one.resource != MARKER]
     if len(blocks) > 1:
         blocks.sort(key=_block_order)
@@ -339,7 +348,10 @@ def _cpus(
 
 
 def _nodes(message: pb.ContainerDevices | pb.ContainerMemory) -> tuple[int, ...]:
-    """Return the NUMA nodes in ascending order, without ids that no kubelet mask can hold, such as -1."""
+    """Return the NUMA nodes in ascending order.
+
+    An id such as -1 is left out, because it does not fit the kubelet's bit mask of NUMA nodes.
+    """
     nodes = message.topology.nodes
     if len(nodes) == 1:
         node = nodes[0].ID

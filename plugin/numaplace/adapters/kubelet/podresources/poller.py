@@ -31,18 +31,24 @@ from numaplace.util.pacing import Backoff, TokenBucket
 from numaplace.util.patience import MAX_UNCOUNTED_SECONDS, ends_within, patient_timeout
 
 LIVE_SHARE = 0.5
-"""The fraction of a deadline that a live List may take. The remainder is for deciding and responding."""
+"""The fraction of a decision's time limit that ``Poller.live`` may take.
+
+The remaining time is for choosing the devices and responding to the kubelet.
+"""
 
 LiveList = Callable[[float], Awaitable[Observation]]
-"""Waits for a List that has been requested, for at most the given seconds. Calling it is optional."""
+"""A function that waits for the result of a List call, for at most the given seconds.
+
+``Poller.begin_live`` returns it. The List is sent even if the function is never called.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class PollerTimes:
     """The intervals and limits of the poller.
 
-    The capacity is read every ``allocatable_interval_seconds``, and after each periodic List that shows a
-    device which the capacity lacks. While ``Poller.follow_allocatable`` is on, it is also read with each
+    The capacity is read every ``allocatable_interval_seconds``. It is also read when a periodic List shows a
+    device that the capacity lacks. While ``Poller.follow_allocatable`` is on, the capacity is read with each
     List, but at most once in ``followed_interval_seconds``.
     """
 
@@ -111,8 +117,8 @@ class Poller:
     async def live(self, *, timeout_seconds: float) -> Observation:
         """Return an observation whose List was sent after this call began. This does not need ``run``.
 
-        A failure raises ``PeerError``. If the timeout expires, its code is ``DEADLINE_EXCEEDED``, but the
-        List continues, and its result becomes ``latest``.
+        A failure raises ``PeerError``. If the timeout expires, the error's code is ``DEADLINE_EXCEEDED``. The
+        List call then continues, and its result becomes ``latest``.
         """
         return await self.begin_live()(timeout_seconds)
 
@@ -175,8 +181,8 @@ class Poller:
     def _request(self) -> asyncio.Task[Observation | PeerError]:
         """Return the List that is still queued, or queue a new one."""
         if self._unsent is None or self._unsent.done():
-            # If the task is done although it never sent its List, it was cancelled, perhaps before it began
-            # to run.
+            # A task clears ``_unsent`` when it sends its List. So a finished task in ``_unsent`` must have
+            # been cancelled, perhaps before it began to run.
             self._unsent = task = asyncio.create_task(self._list_when_allowed())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)

@@ -1,11 +1,11 @@
 """A client of the kubelet's Pods API (pods/v1alpha1, KEP-4188), which is on by default from 1.37.
 
 ListPods shows a pod and all its containers' requests while the pod is being admitted, even a static pod.
-WatchPods follows the pods' status, so its events come too late for that. The API has no field mask (kubelet
-``apis/pods``).
+WatchPods follows the pods' status, so its events arrive only after the admission. The API always returns
+whole pods, because it has no field mask (kubelet ``apis/pods``).
 
-The kubelet allows all clients together 100 calls per second, in bursts of 10, and logs each call. So call it
-only when a pod's spec is missing.
+The kubelet allows all clients together 100 calls per second, in bursts of 10, and logs each call. So call the
+API only when a pod's spec is missing.
 """
 
 from __future__ import annotations
@@ -30,8 +30,9 @@ STARTING = frozenset({"FAILED_PRECONDITION", "UNAVAILABLE"})
 class PodsApi:
     """A client of one socket, which connects at its first call.
 
-    The constructor raises ``InputError`` if the path is too long for a socket. ``observe`` is called only for
-    calls that are actually sent, and not if the socket is missing.
+    The constructor raises ``InputError`` if the path is too long for a socket. ``observe`` is told the result
+    of each request to the kubelet. If the socket is missing, no request is sent, and ``observe`` is not
+    called.
     """
 
     def __init__(self, path: Path, *, observe: CallObserver) -> None:

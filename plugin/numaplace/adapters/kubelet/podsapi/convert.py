@@ -1,7 +1,8 @@
 """Decodes raw ListPods responses into pods with their resource requests.
 
 A response contains every pod of the node as a whole object of about 8 KiB. The kubelet marshals maps in a
-fixed order, so nearly all pods have the same bytes as in the previous response. Those are not parsed again.
+fixed order, so nearly all pods have the same bytes as in the previous response. These unchanged pods are not
+parsed again.
 """
 
 from __future__ import annotations
@@ -32,9 +33,10 @@ from numaplace.util.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")
 _KEY_BYTES = 640
-"""The cache's key is this many of a pod's first bytes, which contain its name, namespace and UID.
+"""The length of a cache key. The key is the beginning of the marshalled pod.
 
-Comparing the remaining bytes is much faster than hashing them.
+That beginning contains the pod's name, namespace and UID. The remaining bytes are only compared with the
+cached bytes, which is much faster than hashing them.
 """
 
 

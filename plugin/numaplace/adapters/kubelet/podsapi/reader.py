@@ -1,8 +1,11 @@
 """Caches the specs of the pods that PodResources lists, with as few calls of the Pods API as possible.
 
 Each response contains all pods of the node, and the kubelet logs each call. So the API is called only when a
-spec is missing. A *decision* is the choice of a container's devices. A decision that needs the spec waits for
-the call within its deadline. Otherwise a background task makes the call.
+spec is missing.
+
+A *decision* is the choice of a container's devices. If a decision needs a missing spec, it waits for the
+call, but not beyond the decision's deadline. A background task reads the missing specs that no decision
+needs.
 
 If the last call failed or was too slow, decisions stop waiting. They wait again once a background call has
 succeeded in time.
@@ -25,7 +28,7 @@ from numaplace.util.pacing import Backoff, TokenBucket
 from numaplace.util.patience import Stopwatch, ends_within
 
 RATE_PER_SECOND, BURST = 50.0, 5
-"""Half of what the kubelet allows all clients of this API together."""
+"""The reader's rate limit. It is half of the kubelet's limit for all clients of this API together."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +70,8 @@ class PodsReader:
         self._listed: frozenset[PodKey] = frozenset()
         self._found: dict[PodKey, Pod] = {}
         self._pods: dict[PodKey, Pod] = {}
-        # The listed pods that the last response lacked. They cause no further call.
+        # The pods that are in the List, but were not in the last ListPods response. They cause no further
+        # call.
         self._not_found: set[PodKey] = set()
         self._replaced_since_sent: set[PodKey] = set()
         self._call: asyncio.Task[PeerError | None] | None = None
@@ -164,7 +168,8 @@ class PodsReader:
             self._is_responsive = False
             self._on_read(error)
             return error
-        # If a List has replaced a pod since this call was sent, the response may have the old pod's spec.
+        # Since this call was sent, a List may have shown that a pod was deleted or recreated. The response
+        # may still have the old pod's spec, so drop that spec.
         replaced = self._replaced_since_sent
         self._found = _without({pod.key: pod for pod in pods}, replaced)
         self._not_found = set(listed.difference(self._found, replaced))

@@ -1,6 +1,7 @@
-"""The advice of ``assess`` for batch schedulers, which need extra settings to avoid nodes that split pods.
+"""The advice that ``numaplace assess`` prints for users of the batch schedulers KAI, Kueue and Volcano.
 
-A pod is *split* if it spans more NUMA nodes than it needs.
+These schedulers need extra settings to avoid the nodes on which a pod would be split. A pod is *split* if it
+spans more NUMA nodes than it needs.
 """
 
 from __future__ import annotations

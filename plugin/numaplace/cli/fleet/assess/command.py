@@ -1,8 +1,9 @@
 """``numaplace assess``: estimates what numaplace would gain on a cluster, and prints the chart values.
 
-The command reads each daemon's state, and groups similar nodes. For a sample of each group, it *replays* the
-running pods: it creates them again on an empty simulated node, once for each possible *setting*: a strategy
-and a way to enforce it.
+The command reads each daemon's state, and groups similar nodes. It then *replays* a sample of each group. To
+replay a node is to create its running pods again on an empty simulated node. Each node is replayed once for
+each possible *setting*. A setting is a NUMA allocation strategy together with the mechanism that enforces the
+strategy.
 """
 
 from __future__ import annotations
@@ -137,9 +138,9 @@ def main(argv: Sequence[str], console: Console) -> int:
     for kind in sorted(groups):
         pace.allow(arguments.timeout / max(1, sum(bool(group.sample) for group in groups.values())))
         assessed.append(assess_group(groups[kind], strategies, skipped, pace=pace, redirection=redirection))
-    # The gate, numaplace's webhook for pods' bindings, is not optional if a vendor's plugin registers with
-    # numaplace instead of the kubelet. The gate then keeps the pods that need this plugin Pending while their
-    # daemon restarts.
+    # The gate is numaplace's webhook for pods' bindings. It is required if a vendor's plugin registers with
+    # numaplace instead of the kubelet. That plugin's devices are unavailable while the node's daemon
+    # restarts, and the gate keeps the pods that need them Pending during that time.
     gets_gate = gated or any(one.advice and not one.group.active for one in assessed)
     optional = WITHOUT_GATE if gets_gate and has_policies and not needs_gate and not vendors else {}
     if arguments.output != "table":

@@ -1,4 +1,7 @@
-"""The JSON of ``assess`` for a group of similar nodes, as ``docs/internals/json.md`` describes it."""
+"""Builds the JSON that ``numaplace assess`` prints for a group of similar nodes.
+
+``docs/internals/json.md`` describes the keys.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""The sentences that compare the replay of a setting with the replay without numaplace.
+"""The sentences in which ``numaplace assess`` says how much a setting would improve placement.
 
-A *setting* is a strategy and a way to enforce it. A *replay* creates a node's running pods again on an empty
-simulated node (``simulate.assessment``).
+A *setting* is a NUMA allocation strategy and a way to enforce it. A *replay* creates a node's running pods
+again on an empty simulated node (``simulate.assessment``). The *gain* is the difference between a replay with
+the setting and a replay without numaplace. ``core.state.measures`` defines the figures that are compared.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ SPLIT_ALONE = "If NVLink or XGMI joins all GPUs of a node, a split alone matters
 
 
 def gain_lines(assessed: Assessed, advice: Setting) -> Iterator[str]:
-    """Yield at least one sentence on the advice's effect, and then the limits of these figures."""
+    """Yield at least one sentence on the gain of the advised setting, and then any caveats."""
     group, results = assessed.group, assessed.results
     packs_gpus = group.whole_gpus and advice.strategy is Strategy.MOST_ALLOCATED
     if changes := _changes(assessed, advice):
@@ -71,7 +72,8 @@ def _alone(assessed: Assessed) -> Measures:
 def _changes(assessed: Assessed, setting: Setting) -> list[str]:
     """Describe the counts that the setting changes, beginning with the most important.
 
-    If it changes no count, describe the imbalances between NUMA nodes that it reduces.
+    An example is the count of rejected pods. If no count changes, name the resources whose use the setting
+    spreads more evenly over the NUMA nodes.
     """
     alone = _alone(assessed)
     placed = assessed.results.get(setting, alone)

@@ -1,7 +1,7 @@
-"""Groups the nodes for ``assess`` by ``NodeKind``, with their pods, plugins and active settings.
+"""Groups similar nodes for ``numaplace assess``, and collects their pods, plugins and active settings.
 
-A *setting* is a strategy and a way to enforce it. A *replay* simulates a node's running pods from an empty
-node (``simulate.assessment``). ``daemon.features.relay`` defines *redirected*.
+A *setting* is a strategy and a way to enforce it. A *replay* creates a node's running pods again on an empty
+simulated node (``simulate.assessment``). ``daemon.features.relay`` defines *redirected*.
 """
 
 from __future__ import annotations
@@ -33,15 +33,15 @@ from numaplace.simulate.simulator.comparison import Setting
 class Group:
     """The nodes of one ``NodeKind``, which all allow the same settings.
 
-    - ``now`` has the measures of each node as it is now.
+    - ``now`` says for each node how well its running pods are placed (``core.state.measures``).
     - ``sample`` has the nodes whose pods are to be replayed in a simulation. It is ordered by a hash of the
       nodes' names, so that the sample is unbiased and repeatable.
     - ``active`` counts the nodes on which each setting is in effect.
-    - ``unserved`` are the resources of vendors' plugins whose devices numaplace could choose, but does not
+    - ``unserved`` are resources of vendors' plugins. numaplace could choose their devices, but does not do so
       yet.
     - ``vendors`` are the plugins that have to be redirected to register with numaplace, or already are.
-    - ``whole_gpus`` is true if the nodes have several unshared GPUs, which packing can keep free for large
-      pods.
+    - ``whole_gpus`` is true if a node has several unshared GPUs. Packing small pods together then keeps
+      neighbouring GPUs free for large pods.
     - ``ignores_sockets`` is true if a node has a strategy and needs ``preferClosestNUMANodes``, but that
       setting is off.
     - ``flat_bus`` is true if a node hides which NICs of a NUMA node are near a GPU.
@@ -67,8 +67,9 @@ class Group:
 def has_choice(state: State, view: NodeView) -> bool:
     """Return whether placement can matter on this node.
 
-    It always can on a node with several NUMA nodes. With a single NUMA node, it can matter only if the node
-    has several unshared GPUs, if pods have both GPUs and NICs, or if the location of some devices is unknown.
+    Placement can always matter on a node with several NUMA nodes. With a single NUMA node, it can matter only
+    if the node has several unshared GPUs, if pods have both GPUs and NICs, or if the location of some devices
+    is unknown.
     """
     return (
         len(view.topology.nodes) > 1
@@ -81,8 +82,9 @@ def has_choice(state: State, view: NodeView) -> bool:
 def claims_affect_placement(state: State) -> bool:
     """Return whether a pod holds a DRA driver's device with a NUMA node or a PCI path.
 
-    The scheduler has chosen that device, and the pod's other resources follow it, so a replay would mislead.
-    Unused devices, and those without a location such as NVIDIA's compute domains, change nothing.
+    The scheduler has chosen that device, and the pod's other resources are placed near it. A replay cannot
+    simulate the scheduler's choice, so its result would mislead. Unused devices do not affect placement.
+    Neither do devices without a location, such as NVIDIA's compute domains.
     """
     return any(
         held.resource in state.claimed and (held.numa_nodes or held.positions)
@@ -124,7 +126,7 @@ def _observed(state: State, view: NodeView) -> ObservedNode:
 
 
 def _without_claimed(state: State, view: NodeView) -> NodeView:
-    """Leave out the DRA drivers' devices, which a scenario cannot describe."""
+    """Return the view without the DRA drivers' devices, because the simulator cannot represent them."""
     if not state.claimed:
         return view
 
@@ -154,7 +156,7 @@ def _add_plugins(group: Group, state: State) -> None:
 
 
 def _add_active(group: Group, state: State) -> None:
-    """Count the setting that places pods on this node, if there is one."""
+    """If a setting is in effect on this node, count the node for that setting in ``group.active``."""
     kind = group.kind
     served = [name for name in kind.resources if name in state.served]
     strategies = {state.strategies.get(name, state.strategy) for name in served} or {state.strategy}

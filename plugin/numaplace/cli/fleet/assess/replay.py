@@ -1,7 +1,8 @@
 """Replays the sampled nodes of a group within the time limit, and chooses the setting to advise.
 
-To *replay* a node is to create its running pods again on an empty simulated node, once for each possible
-*setting*: a strategy and a way to enforce it (``simulate.assessment``).
+To *replay* a node is to create its running pods again on an empty simulated node (``simulate.assessment``).
+Each node is replayed once for each possible *setting*. A setting is a NUMA allocation strategy and a way to
+enforce it. A *group* is a set of similar nodes.
 """
 
 from __future__ import annotations
@@ -29,12 +30,15 @@ PROGRESS_SECONDS = 3.0
 
 @dataclass(frozen=True, slots=True)
 class Redirection:
-    """The chart's ``relay`` values. They apply to the whole cluster, so all groups print the same.
+    """The facts that decide the chart's ``relay`` values. They are the same for all groups of nodes.
 
-    A *redirected* plugin registers with numaplace instead of the kubelet. That is needed where the kubelet is
-    too old for numaplace to *attach*, that is, to register as a newer endpoint of the plugin's resource. The
-    chart redirects plugins on every node with a daemon. So in a ``mixed`` cluster, where some kubelets allow
-    attaching, the chart's redirection is turned off, and the user labels the old nodes instead.
+    Normally numaplace *attaches* to a vendor's device plugin: it registers the same resource with the kubelet
+    (``core.attaching``). If the kubelet is too old for that, the plugin must be *redirected*, so that it
+    registers with numaplace instead of the kubelet. ``vendors`` names the plugins to redirect.
+
+    ``mixed`` is true if some of the cluster's kubelets allow attaching. The chart would redirect the plugins
+    on those nodes too. So in a mixed cluster, the chart's redirection is turned off. The user instead labels
+    the nodes whose plugins are to be redirected.
     """
 
     vendors: tuple[str, ...]
@@ -45,9 +49,9 @@ class Redirection:
 class Assessed:
     """The result of assessing one group of nodes.
 
-    ``replayed`` names the nodes that were replayed, and ``before`` has the measures of their real state.
-    ``results`` has the measures of the replay under each setting. ``advice`` is the recommended setting, if
-    there is one.
+    ``replayed`` names the nodes that were replayed, and ``before`` says how well the pods on those real nodes
+    are placed. ``results`` has the same figures for the replay under each setting. ``advice`` is the
+    recommended setting, if there is one.
     """
 
     group: Group
@@ -63,7 +67,7 @@ class Assessed:
         return self.advice is None or (self.is_active(self.advice) and not self.group.ignores_sockets)
 
     def is_active(self, setting: Setting) -> bool:
-        """Whether the setting places all devices of all nodes."""
+        """Whether the setting is in effect on all nodes of the group, and for all resources that allow it."""
         group = self.group
         return group.active[setting] == len(group.names) and not group.unserved
 

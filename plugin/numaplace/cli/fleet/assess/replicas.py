@@ -1,4 +1,8 @@
-"""For ``assess``: finds the GPU nodes that would be empty without the replicas of services."""
+"""For ``assess``: finds the partly used GPU nodes on which only replicas of services hold GPUs.
+
+A *replica* is a pod of a service, such as a Deployment's pod (``core.scheduling.choice``). Moving these pods
+to other nodes would leave a whole node free for a large pod.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +25,9 @@ _FEWEST_OPEN_NODES = 2
 class _Node:
     """A node with both free and used GPUs.
 
-    If all pods with GPUs are replicas, ``replicas`` has the number of GPUs of each. Otherwise it is empty.
-    ``has_spread_replica`` is true if one of these pods is a replica without the node affinity ``pack``.
+    If all pods with GPUs are replicas, ``replicas`` has the number of GPUs of each pod. Otherwise
+    ``replicas`` is empty. ``has_spread_replica`` is true if one of these pods is a replica without the node
+    affinity ``pack``.
     """
 
     name: str
@@ -36,15 +41,19 @@ class _Node:
 class ReplicaNodes:
     """The nodes that have free GPUs, and whose used GPUs all belong to replicas.
 
-    Such a node is reported if one of its replicas lacks the node affinity ``pack``, which prefers nodes that
-    are already in use. That affinity does not move running pods. So the node is also reported if moving
-    replicas could empty at least one node with the same GPU resources.
+    Such a node is reported in two cases:
+
+    - One of its replicas lacks numaplace's node affinity ``pack``, which prefers nodes that are already in
+      use.
+    - Moving replicas could empty at least one node that has the same GPU resources. This can happen even if
+      all replicas have that affinity, because an affinity does not move running pods.
 
     Shared GPUs, such as time slices, are ignored, because they are not packed. GPUs from DRA claims are
     ignored too, because ``numaplace fit`` makes no plans for claims.
 
     ``text`` only reports these nodes, and refers the user to ``fit``. A daemon does not know the selectors,
-    taints, cordons and spread constraints that decide where a replica would go, while ``fit`` reads them.
+    taints, cordons and spread constraints that decide where a replica would go. ``fit`` reads them from the
+    cluster.
     """
 
     def __init__(self) -> None:
@@ -124,8 +133,8 @@ def _could_free_one(nodes: Sequence[_Node]) -> bool:
 def _fit(replicas: Sequence[int], free: Sequence[int]) -> bool:
     """Return whether the replicas fit on nodes that have these numbers of ``free`` GPUs.
 
-    Each replica goes to the fullest node that can hold it. There must then be room for one more of the
-    largest replica, which a rolling update creates as its surge.
+    Each replica goes to the fullest node that can hold it. Afterwards, some node must still have room for a
+    copy of the largest replica, because a rolling update creates an extra pod (``maxSurge``).
     """
     left = sorted(free)
     for gpus in sorted(replicas, reverse=True):

@@ -1,4 +1,4 @@
-"""The ``helm upgrade`` command with which ``assess`` ends, and the daemon's CPU request in it."""
+"""Builds the ``helm upgrade`` command that ``assess`` prints last, and chooses the daemon's CPU request."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from numaplace.core.model.text import listed
 from numaplace.doctor.rollout import Rollout
 
 CPU_REQUESTS_MILLIS = (250, 100)
-"""The recommended request (docs/examples/values.yaml), and a smaller one for nodes that lack the room."""
+"""The daemon's recommended CPU request (docs/examples/values.yaml), and a smaller request for full nodes."""
 DOCUMENTED_NAME = "numaplace"
 ROOM_UNKNOWN = (
     "The daemon's CPU request stays as it is. To choose one, run kubectl numaplace assess for all nodes, "
@@ -31,7 +31,10 @@ APPLY = (
 
 
 def upgrade_lines(values: Mapping[str, Any], rollouts: Sequence[Rollout]) -> Iterator[str]:
-    """Yield notes and then the command, for each Helm release. Daemons without the chart get neither."""
+    """Yield notes and then the command, for each Helm release.
+
+    Nothing is yielded for daemons that were installed without the chart.
+    """
     releases: dict[tuple[str, str], list[Rollout]] = defaultdict(list)
     for one in rollouts:
         if one.daemon.release:
@@ -55,9 +58,10 @@ def upgrade_lines(values: Mapping[str, Any], rollouts: Sequence[Rollout]) -> Ite
 
 
 def _cpu_request(rollouts: Sequence[Rollout]) -> int | None:
-    """Return the largest CPU request with which two daemon pods fit on each node, as a rollout needs.
+    """Return the largest CPU request with which two daemon pods fit on each node.
 
-    Return ``None`` if the present request should be kept.
+    During a rollout, the old and the new pod run side by side. Return ``None`` if the present request should
+    be kept.
     """
     # Keep the request if the daemon has a CPU limit. A request above the limit would be invalid, and a
     # request below it could change the pod's QoS class.

@@ -1,8 +1,9 @@
 """The chart values that ``assess`` advises for one group of similar nodes, and for the whole Helm release.
 
 An *advice* is the strategy that is recommended for a group, and the way to enforce it. The *gate* is the
-admission webhook for pods' bindings (``numaplace.gate``). ``core.steering`` defines *steer*, and
-``replay.Redirection`` explains *redirection* and *mixed* clusters.
+admission webhook for pods' bindings (``numaplace.gate``). To *steer* a pod is to lead the kubelet to a chosen
+NUMA node (``core.steering``). A *redirected* device plugin registers with numaplace instead of the kubelet.
+In a *mixed* cluster, only some nodes need that (``replay.Redirection``).
 """
 
 from __future__ import annotations
@@ -42,9 +43,9 @@ def chart_values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
         values["config"] = {"nri": {"mode": "exclusive"}}
     if group.ignores_sockets:
         values.setdefault("config", {})["preferClosestNUMANodes"] = True
-    # In a mixed cluster (see ``replay.Redirection``), the ``relay`` values turn the chart's redirection off,
-    # which would end a redirection that already works. So in such a cluster, set them only if numaplace could
-    # choose the devices of a vendor's resource, but does not yet (``unserved``).
+    # In a mixed cluster (see ``replay.Redirection``), the ``relay`` values turn the chart's redirection off.
+    # That would break a setup that already works. So in a mixed cluster, set these values only if they are
+    # needed: ``unserved`` then has a resource whose devices numaplace does not choose yet.
     if group.vendors and (group.unserved or not redirection.mixed):
         values["relay"] = {"vendors": list(redirection.vendors)}
         if redirection.mixed:
@@ -53,7 +54,10 @@ def chart_values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
 
 
 def _release_wide(advice: Setting) -> tuple[bool, Strategy]:
-    """Return the parts of an advice in which groups can conflict: whether it needs NRI, and the strategy."""
+    """Return whether the advice needs NRI, and its strategy.
+
+    Both apply to the whole Helm release, so groups that differ in them conflict.
+    """
     return advice.enforcement is Enforcement.NRI, advice.strategy
 
 
@@ -80,8 +84,8 @@ def common_values(assessed: Sequence[Assessed]) -> dict[str, Any]:
     allowed = [(needs_nri, strategy) for needs_nri, strategy in nodes if needs_nri == with_nri]
     chosen = max(allowed, key=lambda choice: nodes[choice], default=None)
     values: dict[str, Any] = {}
-    # Merging replaces the whole ``config`` of an earlier group. So the groups that also set
-    # ``preferClosestNUMANodes`` in it must come last.
+    # A later group's ``config`` replaces the whole ``config`` of an earlier group. So the groups that set
+    # ``config.preferClosestNUMANodes`` must come last.
     for one, advice in sorted(advised, key=lambda pair: pair[0].group.ignores_sockets):
         if _release_wide(advice) == chosen and not one.settled:
             values |= chart_values(one, advice)

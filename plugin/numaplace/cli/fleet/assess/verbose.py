@@ -1,4 +1,8 @@
-"""The paragraphs that ``assess --verbose`` adds."""
+"""The paragraphs that ``numaplace assess --verbose`` adds to the output.
+
+``assess`` groups similar nodes, and *replays* their running pods on empty simulated nodes (see the module
+``replay``). The paragraphs show the figures of each group, and optional chart values.
+"""
 
 from __future__ import annotations
 

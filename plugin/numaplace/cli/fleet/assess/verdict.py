@@ -1,7 +1,9 @@
-"""The paragraph of ``assess`` for a group of similar nodes: advice, chart values, next steps and limits.
+"""Writes the paragraph that ``numaplace assess`` prints for a group of similar nodes.
 
-The *verdict* is the paragraph's first line, such as "change nothing". To *attach* is to register as a newer
-endpoint of a resource that another device plugin already serves (``core.attaching``).
+The *verdict* is the paragraph's first line, such as "change nothing". The recommended chart values, the next
+steps and any limits follow it. The *goal* is the chart value that selects the strategy. ``core.steering``
+explains *steering*, and ``replay.Redirection`` explains *redirected* plugins. To *attach* is to register as a
+newer endpoint of a resource that another device plugin already serves (``core.attaching``).
 """
 
 from __future__ import annotations
@@ -66,7 +68,7 @@ NEXT_STEP = {
 
 
 def verdict_text(assessed: Assessed, *, colour: bool) -> str:
-    """Return a group's gain, its values, and the warnings that apply."""
+    """Return the whole paragraph for one group: the verdict, the expected gain, chart values and warnings."""
     group, names = assessed.group, assessed.group.names
     title = f"{len(names)} nodes such as {names[0]}" if len(names) > 1 else f"Node {names[0]}"
     verdict, *advice = _advice(assessed)

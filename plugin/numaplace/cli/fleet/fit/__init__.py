@@ -1,1 +1,1 @@
-"""``numaplace fit``, and its plan to free a node."""
+"""``numaplace fit``: shows which nodes have room for a request, and plans evictions if none has."""

@@ -1,4 +1,8 @@
-"""Answers the questions of ``core.scheduling.drain`` about NUMA alignment, from the daemons' states."""
+"""Tells the eviction planner of ``numaplace fit`` whether a node can align a pod.
+
+A node *aligns* a pod if it takes the pod's resources from as few NUMA nodes as the hardware allows. The
+answers come from each daemon's ``/state``. The planner is in ``core.scheduling.drain``.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +31,8 @@ class FleetAlignment:
     def slots(self, node: str, request: Amounts) -> int:
         """Return how many pods with this request the node can align.
 
-        The number is estimated from the free resources of each NUMA node. Only the first pod is also checked
-        with the model of the kubelet.
+        The number is estimated from the free resources of each NUMA node. If the estimate is above 0, a
+        simulation of the kubelet's admission also checks that the first pod is aligned.
         """
         key = node, frozenset(request.items())
         if key not in self._slots:

@@ -1,4 +1,7 @@
-"""``numaplace fit REQUEST``: where a container would be aligned, now or after evictions."""
+"""``numaplace fit REQUEST``: shows the nodes that could align a container, now or after evictions.
+
+A container is *aligned* if its resources come from as few NUMA nodes as the hardware allows.
+"""
 
 from __future__ import annotations
 
@@ -133,7 +136,7 @@ def parse_request(text: str) -> dict[ResourceName, int]:
 
 
 def _is_short(name: str) -> bool:
-    """Return whether it is an extended resource without its domain, such as ``gpu``."""
+    """Return whether ``name`` is an extended resource's name without the domain, such as ``gpu``."""
     return name != CPU and not is_memory(name) and "." not in name and is_extended_resource(f"a.b/{name}")
 
 
@@ -182,7 +185,11 @@ def _answer(node: FleetNode, request: Amounts) -> Answer:
 def _drain(
     nodes: Fleet, answers: Sequence[Answer], *, request: Amounts, appendix: Iterable[str] | None
 ) -> Drain | NoDrain | None:
-    """Return how to free a node; ``None`` if a node has room, as far as the cluster's objects show."""
+    """Return a plan to free a node, or the reason why there is no plan; ``None`` if a node already has room.
+
+    ``appendix`` has the cluster's Nodes and pods, if the kubectl plugin sent them (``cli.cluster_listing``).
+    They can show that a node is unsuitable although it can align the request.
+    """
     if appendix is None and any(answer.aligns == NOW for answer in answers):
         return None
     # Imported here, because ``report`` also imports this module and does not need these.
@@ -195,7 +202,7 @@ def _drain(
 
 
 def pods_text(held: Mapping[PodKey, Amounts], names: Collection[ResourceName]) -> str:
-    """Return ``default/train-7 (2 nvidia.com/gpu)`` for each pod; only these resources are named."""
+    """Return ``default/train-7 (2 nvidia.com/gpu)`` for each pod, with only the resources in ``names``."""
     return "\n".join(
         f"{'/'.join(key)} ({_amounts_text({name: has[name] for name in names if has.get(name)})})"
         for key, has in held.items()

@@ -1,4 +1,9 @@
-"""For ``fit``: the commands that free a node, or the reasons why there are none. It runs no command."""
+"""For ``numaplace fit``: writes the kubectl commands that would free a node for a pod.
+
+To *free* a node is to evict pods until the node can *align* the request, which means to serve it from as few
+NUMA nodes as possible. If no node can be freed, the text gives the reasons. This module never runs the
+commands.
+"""
 
 from __future__ import annotations
 
@@ -118,9 +123,9 @@ def plan_drain(
 
     ``in_the_way`` has, for each node, the pods that must be evicted before the node can align the request.
 
-    Several Pending pods may match the request. Those that already have room on some node are skipped, and the
-    result is ``None`` if that leaves no pod. The others are tried in order, and the first plan that is found
-    is returned.
+    Several Pending pods may match the request. A pod that already has room on some node needs no plan. If all
+    of them have room, the result is ``None``. Otherwise the pods without room are tried in order, and the
+    first plan that is found is returned.
     """
     if not in_the_way:
         return NoDrain("no eviction is known to help")
@@ -183,7 +188,10 @@ def _step_notes(step: Step, cluster: Cluster, alignment: FleetAlignment) -> Iter
 
 
 def _unsuitable_notes(cluster: Cluster, demand: Demand, *, aligning: Sequence[str]) -> Iterator[str]:
-    """Explain why a plan is needed, although the table shows that these nodes can align the request now."""
+    """Explain why the nodes in ``aligning`` cannot take the pod.
+
+    The table of ``fit`` shows that they can align the request now, so the user would not expect a plan.
+    """
     out_of_service = [node for node in aligning if not cluster.nodes[node].is_in_service]
     if out_of_service:
         yield f"Nodes with room are cordoned, not ready or under pressure: {listed(out_of_service)}."
