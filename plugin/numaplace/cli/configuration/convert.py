@@ -20,9 +20,9 @@ from numaplace.config.yamlfile.document import parse_document, read_text
 from numaplace.util.errors import ConfigError
 
 DESCRIPTION = """\
-Prints a numaplace configuration for the resources of the SR-IOV network device plugin. FILE is its JSON, or
-the ConfigMap with it, also that of the SR-IOV network operator, or the NicClusterPolicy of NVIDIA's network
-operator. Each setting that cannot be converted is reported with its line."""
+Prints a numaplace configuration for the resources of the SR-IOV network device plugin. FILE is the plugin's
+JSON configuration, the ConfigMap of the plugin or of the SR-IOV network operator, or the NicClusterPolicy of
+NVIDIA's network operator. Each setting that cannot be converted is reported with its line."""
 EPILOG = """\
 exit codes: 0 fully converted, 1 partly converted, 2 bad input
 example: kubectl get configmap sriovdp-config -n kube-system -o yaml >old.yaml

@@ -16,7 +16,7 @@ _RECIPES = {
     BatchScheduler.KAI: "KAI schedules pods here. It needs NodeResourceTopology objects and its numa plugin "
     "to avoid nodes that split a pod.",
     BatchScheduler.KUEUE: "Kueue admits pods here. If it uses topology-aware scheduling, it needs a feature "
-    "gate, and Jobs need a pasted affinity.",
+    "gate, and you must add numaplace's node affinity to each Job.",
     BatchScheduler.VOLCANO: "Volcano schedules pods here. They are packed only with the label "
     f"{CHOICE_LABEL}: {Choice.PACK}.",
 }

@@ -24,16 +24,16 @@ from numaplace.simulate.scenario.records import Enforcement
 
 ESTIMATE = (
     "The replay is an estimate. It creates the running pods on empty nodes, oldest first, so it lacks the "
-    "gaps that terminated pods leave. Models stand for the GPU plugins of NVIDIA, AMD and Intel, with "
-    "equal links between all GPUs. Without numaplace, other devices are random."
+    "gaps that terminated pods leave. It simulates the GPU plugins of NVIDIA, AMD and Intel, and assumes "
+    "equal links between all GPUs. Without numaplace, other devices are chosen at random."
 )
 NRI_OPTIONAL = "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
 GATE_OPTIONAL = (
     "The binding gate is optional on these nodes: under the policy none without a strict placement.policy, "
-    "it neither steers nor rejects pods. Unless other nodes need it, or pods request "
+    "it neither steers nor rejects pods. Keep the gate if other nodes need it, if pods request "
     + MARKER
-    + " or are to "
-    "wait for alignment, this value saves a webhook call for each binding:\n{values}"
+    + ", or if pods should wait for alignment. "
+    "Otherwise this value saves a webhook call for each binding:\n{values}"
     "The fit labels then follow a burst of pods slightly later. Pods with devices of config.resources or of "
     "a redirected plugin are then rejected while a daemon restarts, instead of waiting."
 )

@@ -59,7 +59,7 @@ REDIRECT_SOME = (
     "Helm does not remove the policy: delete it before you go back (docs/older-clusters.md)."
 )
 REDIRECTION_PRICE = "A node with a redirected plugin lacks its devices while the daemon is unavailable."
-FOREIGN = "numaplace does not choose {resources}, also in the estimate. {reason} (docs/relay.md)."
+FOREIGN = "numaplace does not choose {resources}, and the estimate assumes that. {reason} (docs/relay.md)."
 NEXT_STEP = {
     Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed, or label their "
     "namespace with numaplace.io/inject-marker=true: docs/gate.md.",
