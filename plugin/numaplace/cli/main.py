@@ -1,6 +1,6 @@
 """The ``numaplace`` command: finds the command's module, runs it, and turns errors into exit codes.
 
-Only the requested command's module is imported: the daemon does not load the demo.
+Only the requested command's module is imported. For example, the daemon does not load the demo's code.
 """
 
 from __future__ import annotations
@@ -93,9 +93,9 @@ def main(
     """Run the command line; return the exit code: 0 success, 1 the check failed, 2 bad input or usage."""
     if os.getpid() == 1:
         # The kernel drops a SIGTERM for PID 1 unless the process has a handler. Without this handler, a
-        # daemon whose pod is deleted during its start would keep running, and take over the resources of the
-        # vendors' plugins. It would then be killed after the grace period, without returning those resources
-        # to the plugins.
+        # daemon whose pod is deleted during its start would keep running, and would register the resources of
+        # the vendors' device plugins with the kubelet. After the grace period, the daemon would be killed
+        # before it could return those resources to the plugins.
         signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
     console = console or Console()
     # gRPC's C core writes lines of its own to standard error, even when a kubelet just restarts.

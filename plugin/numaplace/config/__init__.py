@@ -1,7 +1,8 @@
 """The daemon's configuration, merged from the file, the environment and the flags into one frozen record.
 
-``load_config`` is the entry point. The records are defined in ``schema``. Flags, environment variables, error
-messages and the test that the documentation is complete are all derived from them.
+``load_config`` is the entry point. The module ``schema`` defines the record and its nested records. Flags,
+environment variables and error messages are derived from those definitions. A test also uses them to check
+that every setting is documented.
 """
 
 from numaplace.config.load import Loaded, load_config

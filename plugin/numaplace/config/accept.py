@@ -1,7 +1,8 @@
-"""Decides which vendors' resources numaplace relays without an entry in ``resources``.
+"""Decides which vendors' resources numaplace relays, although the setting ``resources`` does not list them.
 
-To *relay* a resource is to forward the kubelet's calls to its device plugin. Either the plugin registers with
-numaplace (``relay.accept``), or numaplace attaches to it (``relay.attach``).
+To *relay* a resource is to forward the kubelet's calls to its device plugin. There are two ways to set that
+up. With ``relay.accept``, the plugin registers with numaplace. With ``relay.attach``, the plugin registers
+with the kubelet, and numaplace *attaches* by registering the same resource after it (``core.attaching``).
 """
 
 from __future__ import annotations

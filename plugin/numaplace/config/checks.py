@@ -1,6 +1,9 @@
 """Checks that involve several settings.
 
 A contradiction is an error, and a setting that has no effect gets a warning.
+
+The messages mention steering and the gate, which ``core.steering`` explains, and the relay, which
+``config.accept`` explains.
 """
 
 from __future__ import annotations
@@ -29,7 +32,10 @@ from numaplace.config.yamlfile.files import read_regular
 from numaplace.core.model.names import CPU, HUGEPAGES_PREFIX, MARKER, MEMORY, Strategy
 
 HOST_SOURCES = ("sriov", "gpu", "declared")
-"""The keys of a ``resources`` entry with which numaplace finds the devices on the host itself."""
+"""The sources for which numaplace finds the devices on the host itself, without a vendor's plugin.
+
+A *source* is the key of a ``resources`` entry that says where the entry's devices come from.
+"""
 SOURCES = (*HOST_SOURCES, "relay")
 NO_RESOURCES = "resources: none are configured, so no devices are served"
 _USUAL_NUMA_NODES = 8
@@ -197,7 +203,7 @@ def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]
 
 
 def _without_effect(config: Config, top: Section) -> Iterator[str]:
-    """Yield a warning for each setting that differs from its default although another setting disables it."""
+    """Yield a warning for each setting that the user has changed, but that another setting disables."""
     exclusive, steering = config.nri.mode is NriMode.EXCLUSIVE, config.steering
     guessing = ["steering.requests", "steering.trustRequests"]
     tuning = ["steering.kubeletVersions", "steering.headroom", "steering.backoff"]
@@ -260,7 +266,7 @@ def _live_list(config: Config, top: Section) -> Iterator[str]:
 
 
 def _pairs_without_effect(config: Config, top: Section) -> Iterator[str]:
-    """Warn of each pair in ``closeness`` for which numaplace chooses neither device."""
+    """Warn of each pair of resources in ``closeness`` if numaplace serves neither of the two resources."""
     ours = {resource.name for resource in config.resources}
     for number, pair in enumerate(config.closeness.stated or ()):
         if not any(name in ours or may_relay(config.relay, name) for name in pair.resources):
@@ -269,7 +275,7 @@ def _pairs_without_effect(config: Config, top: Section) -> Iterator[str]:
 
 
 def _requests_without_effect(config: Config, top: Section) -> Iterator[str]:
-    """Warn of each request in ``steering.requests`` that names no resource that numaplace serves."""
+    """Warn of each request in ``steering.requests`` if numaplace serves none of the requested resources."""
     ours = {resource.name for resource in config.resources}
     for number, request in enumerate(config.steering.requests):
         wanted = [name for name, amount in request.items() if amount]
@@ -280,5 +286,8 @@ def _requests_without_effect(config: Config, top: Section) -> Iterator[str]:
 
 
 def where(top: Section, *path: str | int) -> str:
-    """Return the source location of the value at ``path``, or of its nearest parent if it is not set."""
+    """Return the source location of the value at ``path``, such as ``config.yaml:12``.
+
+    If that value is not set, return the location of its nearest ancestor that is set.
+    """
     return nearest(top, *path).where

@@ -1,4 +1,7 @@
-"""Converts the effective configuration back to the file's form, whichever source each value came from."""
+"""Converts a loaded configuration back to the form of a configuration file.
+
+The result also includes the values that came from flags and environment variables.
+"""
 
 from __future__ import annotations
 
@@ -14,15 +17,16 @@ from numaplace.config.yamlfile.readers import ListOf
 _ALWAYS_SHOWN = ("sharedMin",)
 """Keys that had a default in an earlier release.
 
-If they are unset, they are shown as null, so that programs that read the JSON still find them.
+These keys are shown as null when they are unset. Programs that read the JSON may still expect the keys.
 """
 
 
 def as_document(record: msgspec.Struct, *, defaults: bool = True) -> dict[str, Any]:
-    """Return a mapping that loads as this record when it is written as YAML or JSON.
+    """Convert the record to a mapping. Saving the mapping as YAML or JSON and loading it gives the record.
 
-    With ``defaults``, it has every key that has a value, and otherwise only those that differ from their
-    default. Durations and paths become strings, as in the file. Booleans and numbers keep their types.
+    With ``defaults``, the mapping has every key that has a value. Without ``defaults``, the keys that have
+    their default value are left out. Durations and paths become strings, as in the file. Booleans and numbers
+    keep their types.
     """
     document: dict[str, Any] = {}
     for field in fields_of(type(record)):

@@ -20,8 +20,8 @@ class Field:
 
     A *leaf* is a key with a ``reader``, which parses its value. Any other key holds a nested record, whose
     type is ``section``. If ``repeated`` is true, the key holds a list of such records. If ``lone`` is true as
-    well, the user may write a single record in place of a list with one item. Every optional list allows
-    that.
+    well, the user may write a single record in place of a list with one item. ``lone`` is true for every list
+    whose type also allows ``None``.
     """
 
     name: str
@@ -62,7 +62,7 @@ def _without_none(annotation: Any) -> tuple[Any, bool]:
 
 
 def leaves(record: type[msgspec.Struct], *, prefix: str = "") -> Iterator[tuple[str, Field]]:
-    """Yield the key path and field of every leaf. A list of sections appears in a path as ``resources[]``."""
+    """Yield the key path and field of every leaf. A list is marked as in ``resources[].name``."""
     for field in fields_of(record):
         key = f"{prefix}{field.key}"
         if field.reader is not None:

@@ -9,7 +9,10 @@ _CONVERT = "convert it with `numaplace config convert`"
 
 
 def foreign_file(top: Section) -> str:
-    """Return what kind of file this is and what to do, or "" if it may be numaplace's configuration."""
+    """Return a message that says what kind of file this is, and what the user should do with it.
+
+    Return "" if the file may be numaplace's configuration.
+    """
     keys = top.entries.keys()
     kind = top.entries.get("kind")
     if any(key.casefold() == "resourcelist" for key in keys):

@@ -1,4 +1,4 @@
-"""Loads the configuration: file, then environment, then flags; all problems are reported at once."""
+"""Loads the configuration from the file, the environment and the flags, and reports all problems at once."""
 
 from __future__ import annotations
 
@@ -40,8 +40,8 @@ def load_config(file: Path | None, *, env: Mapping[str, str], flags: Mapping[str
     The keys of ``flags`` are key paths, such as ``kubelet.configFile``, and ``None`` means that the flag was
     not given. The files that the configuration refers to must exist.
 
-    Raises ``ConfigError`` with all problems. Each names its source (file and line, flag or environment
-    variable), the key, the value and what is allowed.
+    Raises ``ConfigError`` with all problems. Each problem names its source, which is a line of the file, a
+    flag or an environment variable. It also names the key, the given value and the allowed values.
     """
     if file is None:
         return _load(Section("the configuration"), Problems(), env=env, flags=flags, on_node=True)
@@ -69,10 +69,13 @@ def likely_plugin_directories(
 
 
 def load_each_config(file: Path, *, on_node: bool) -> dict[str, Loaded]:
-    """Load each configuration in a file, by its key in that file.
+    """Load every configuration that the file contains, and return the configurations by key.
 
-    A values file of the chart may contain several. A plain configuration file has one, under the key "".
-    Unless ``on_node`` is set, a missing file that a configuration refers to is only a warning.
+    A values file of the Helm chart may contain several configurations, under keys such as ``config`` and
+    ``nodeConfigs[0].config``. A plain configuration file is a single configuration, and gets the key "".
+
+    A configuration may refer to other files. A missing file is an error if ``on_node`` is set, and otherwise
+    only a warning.
     """
     top, found = _read(file)
     if not is_chart_values(top):

@@ -1,4 +1,7 @@
-"""Reads the setting ``closeness``, which names the pairs of resources whose devices belong close together."""
+"""Reads the setting ``closeness``, which lists pairs of resources, such as GPUs and NICs.
+
+A container's devices of two paired resources should be close to each other, ideally under one PCIe switch.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Build the placement settings from a configuration, which may be the daemon's or a scenario's."""
+"""Builds ``PlacementSettings`` from a ``Config``, for both the daemon and the simulator."""
 
 from __future__ import annotations
 

@@ -34,7 +34,10 @@ def _requested(name: str, *, where: str, key: str) -> ResourceName:
 
 @dataclass(frozen=True, slots=True)
 class WeightsReader:
-    """Reads KEP-6007's ``numa-score-weights``, either in the KEP's string form or as a mapping."""
+    """Reads the weight of each resource in a NUMA node's score (``numa-score-weights`` of KEP-6007).
+
+    The value is either a string such as ``cpu=3,memory=1``, as in the KEP, or a mapping.
+    """
 
     scalar: ClassVar[bool] = True
     help: str

@@ -55,7 +55,7 @@ class LinkType(StrEnum):
 
 
 class GpuVendor(StrEnum):
-    """The vendor of the GPUs that the ``gpu`` source offers."""
+    """The vendor of the GPUs that a resource with the key ``gpu`` offers."""
 
     NVIDIA = "nvidia"
     AMD = "amd"
@@ -74,8 +74,9 @@ class NumaFrom(StrEnum):
 class SteeringMode(StrEnum):
     """Whether numaplace *steers* the Topology Manager, by publishing some devices without their NUMA nodes.
 
-    With ``auto``, numaplace steers only where steering can do no harm. With ``always``, it also steers if
-    pods request different amounts. See docs/steering.md.
+    With ``auto``, numaplace steers only where steering can do no harm. With ``always``, it also steers on
+    nodes whose pods differ in size, although a steered pod may then take the room that a later pod needs. See
+    docs/steering.md.
     """
 
     OFF = "off"
@@ -218,10 +219,10 @@ class ResourceConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RelayDirectoryConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Where vendors' plugins register with numaplace, and which resources it accepts or attaches to.
+    """The settings of the *relay*, which forwards the kubelet's calls to vendors' device plugins.
 
-    To *attach* is to register as a newer endpoint of a resource that a plugin already serves to the kubelet
-    (``daemon.features.relay``).
+    A plugin may register with numaplace in ``directory``. Or the plugin registers with the kubelet, and
+    numaplace *attaches* by registering the same resource after it (``daemon.features.relay``).
     """
 
     directory: Annotated[
@@ -324,7 +325,11 @@ class SteeringConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GateConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """The daemon's settings for the binding gate, the webhook that announces each pod before it is bound."""
+    """The daemon's settings for the *binding gate*, an admission webhook.
+
+    Before a pod is bound, the gate asks the node's daemon for a *turn*: the time during which the daemon
+    steers for that pod (``core.steering``).
+    """
 
     service_account: Annotated[
         str, Leaf(_ACCOUNT, "the gate's service account, whose pods may request turns; empty without a gate")
@@ -413,7 +418,7 @@ class HttpConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def listen(self) -> tuple[str, int] | None:
-        """The host and port to listen on; ``None`` if the server is off. An empty host is all addresses."""
+        """The host and port to listen on; ``None`` if the server is off. An empty host means any address."""
         if not self.address:
             return None
         host, _, port = self.address.rpartition(":")
@@ -492,5 +497,5 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_relay(self) -> bool:
-        """Whether the daemon forwards calls to vendors' plugins, after they register or it attaches."""
+        """Whether vendors' plugins may register with numaplace, or numaplace may attach to them."""
         return self.relays or self.relay.attach

@@ -23,15 +23,16 @@ The old name of the environment variable is derived from the old flag. If both s
 spelling wins.
 """
 
-# An abbreviation in the plural, such as CPUs, is one word.
+# Matches between the words of a camelCase key. A plural abbreviation, such as CPUs, is one word.
 _WORD_START = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])(?![A-Z]s(?![a-z]))")
-# The kubelet sets these in every container of a namespace that has a Service named numaplace.
+# The kubelet sets these environment variables in every container of a namespace that has a Service named
+# numaplace.
 _SERVICE_ENV = re.compile(r"NUMAPLACE(_\w+)?_(SERVICE_(HOST|PORT(_\w+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)")
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One setting. ``flag`` and ``env`` are empty if it can be set only in the file, as lists can."""
+    """One setting. ``flag`` and ``env`` are empty if only the file can set the value, as for a list."""
 
     key: str
     help: str

@@ -1,8 +1,8 @@
 """Converts a configuration of the SR-IOV network device plugin to numaplace's ``resources``.
 
-The input is that plugin's ``resourceList`` (see its pkg/types and pkg/resources). The list may stand alone,
-be in a ConfigMap such as the one that the SR-IOV network operator writes, or be in an object of another
-program that deploys the plugin.
+The input is that plugin's ``resourceList`` (see its pkg/types and pkg/resources). The list may be in a file
+of its own, or in a ConfigMap. The SR-IOV network operator, called *the operator* below, writes such a
+ConfigMap. The list may also be in an object of another program that deploys the plugin.
 """
 
 from __future__ import annotations
@@ -72,7 +72,8 @@ _Found = tuple[str, str | Section]
 class Converted:
     """The result of a conversion. ``resources`` are in the form of numaplace's configuration file.
 
-    ``left_out`` has a sentence with the file, line, key and reason for each part that was not converted.
+    ``left_out`` has a sentence for each part of the input that was not converted. The sentence names the
+    file, the line, the key and the reason.
     """
 
     resources: tuple[Mapping[str, Any], ...]
@@ -84,9 +85,9 @@ def resource_list_of(top: Section, *, key: str = "") -> Section:
 
     The mapping may be the file itself, or the text under ``key`` in a ConfigMap. The ConfigMap may be an item
     of a Kubernetes List object. Any other Kubernetes object is searched for the mapping. For example,
-    NVIDIA's NicClusterPolicy has it in the text of ``spec.sriovDevicePlugin.config``.
+    NVIDIA's NicClusterPolicy has the mapping in the text of ``spec.sriovDevicePlugin.config``.
 
-    Raises ``ConfigError`` if the file has no such mapping, or several that differ.
+    Raises ``ConfigError`` if the file has no such mapping, or if it has several different ones.
     """
     top = _with_known_spelling(_item_with_configuration(top), (RESOURCE_LIST,))
     if RESOURCE_LIST not in top.entries and (found := _nested_configuration(top, key)):
@@ -169,7 +170,10 @@ def _nested_configuration(top: Section, key: str) -> _Found | None:
 
 
 def _lists_in(section: Section, path: str = "") -> Iterator[_Found]:
-    """Yield each value that may be the configuration. Skip metadata, whose annotations have old copies."""
+    """Yield each nested value that may be the plugin's configuration.
+
+    ``metadata`` is skipped, because its annotations may hold old copies of the configuration.
+    """
     for name, node in section.entries.items():
         place = f"{section.key_where[name]}: {path}{name}"
         if (
@@ -250,7 +254,7 @@ def _with_whole_cards(selectors: SriovConfig) -> SriovConfig:
     same_without = (
         selectors.pci_addresses
         or selectors.acpi_indexes
-        # The following selectors never match both a VF and a card without VFs.
+        # If one of the following selectors matches a VF, it cannot also match a card without VFs.
         or len(selectors.devices) == 1
         or any(len(pfs) == 1 or (pfs and all(pf.ranges for pf in pfs)) for pfs in pf_lists)
         or (selectors.drivers and all(driver.endswith("vf") for driver in selectors.drivers))
@@ -259,7 +263,10 @@ def _with_whole_cards(selectors: SriovConfig) -> SriovConfig:
 
 
 def _selector_sets(keys: Keys) -> Node:
-    """Return the selectors with numaplace's keys. The plugin accepts one set, or a list of sets."""
+    """Return the entry's ``selectors``, with their keys renamed to numaplace's keys.
+
+    The plugin accepts either one mapping of selectors, or a list of mappings.
+    """
     written = keys.take("selectors") or Section(keys.where)
     if not isinstance(written, Items):
         opened = keys.open("selectors", written)
@@ -292,7 +299,10 @@ def _with_known_spelling(section: Section, known: Sequence[str] | Mapping[str, s
 
 
 def _has_value(node: Node | None) -> bool:
-    """Return whether the node has a value that is not empty. Go programs also write their empty fields."""
+    """Return whether the YAML node has a value that is not empty.
+
+    A key alone does not show that the user has set it, because Go programs also write their empty fields.
+    """
     if isinstance(node, Scalar):
         return not node.null and node.text != ""
     return bool(node and (node.items if isinstance(node, Items) else node.entries))

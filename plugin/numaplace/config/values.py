@@ -1,6 +1,7 @@
 """Derives the daemons' configurations from a values file of the Helm chart.
 
-This repeats the chart's template ``numaplace.daemonSets``, so that a values file can be checked without Helm.
+This module repeats the logic of the chart's template ``numaplace.daemonSets``, so that a values file can be
+checked without Helm.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from numaplace.util.errors import Problems
 GATE_ACCOUNT = "numaplace/numaplace-gate"
 """The service account of the binding gate (docs/gate.md) in the documented installation.
 
-Only Helm knows the real name.
+It is a placeholder: the real name depends on the Helm release, which the values file does not name.
 """
 
 VENDORS = {name: redirection.accept for name, redirection in redirections().items()}
@@ -37,14 +38,19 @@ def is_chart_values(top: Section) -> bool:
 def daemon_keys(top: Section) -> list[str]:
     """Return the top-level keys that belong to the daemon's configuration, and not to the chart's values.
 
-    Both have a key ``resources``, but the daemon's is a list, and the chart's is a mapping.
+    The key ``resources`` exists in both. It belongs to the daemon if its value is a list, and to the chart if
+    its value is a mapping.
     """
     shared = {"gate", "relay"} | (set() if isinstance(top.entries.get("resources"), Items) else {"resources"})
     return [field.key for field in fields_of(Config) if field.key in top.entries and field.key not in shared]
 
 
 def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, Section]]:
-    """Yield the common configuration, then each of ``nodeConfigs``, with their keys in the file."""
+    """Yield each configuration with its key in the values file.
+
+    The common configuration, ``config``, comes first. One configuration for each entry of ``nodeConfigs``
+    follows.
+    """
     top = Keys(values, "", problems)
     strategy = GOALS.get(top.value("goal", GOAL, default=""))
     common, gate = _config_of(top), _gate_settings(top, default=strategy is not None)

@@ -1,4 +1,4 @@
-"""Builds the records of ``config.schema`` from YAML nodes, by walking through both together.
+"""Builds the records of ``config.schema`` from YAML nodes, field by field.
 
 Each value is read independently of the others, so that one run reports every problem to the user.
 """
@@ -17,7 +17,7 @@ from numaplace.config.yamlfile.keys import Keys
 R = TypeVar("R", bound=msgspec.Struct)
 
 MAX_SECTIONS = 256
-"""The maximum length of a list of sections.
+"""The maximum length of a list of nested records.
 
 The limit matters for ``resources``, because the daemon starts a server and tasks for each entry.
 """

@@ -1,1 +1,4 @@
-"""Placement logic without I/O, clock, logging or event loop. Time is an argument."""
+"""The placement logic. It does no I/O or logging, and uses no clock or event loop.
+
+A function that needs the current time takes it as an argument.
+"""

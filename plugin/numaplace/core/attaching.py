@@ -4,18 +4,20 @@ To *attach* is to register as a newer endpoint of a resource that a vendor's plu
 the kubelet calls numaplace instead of the plugin.
 
 From 1.37, the kubelet returns to the plugin when numaplace disconnects, so numaplace only has to register and
-later to stop. An older kubelet never returns. For each resource, it keeps an *endpoint*, which it calls, and
-a *current client* (``plugin/v1beta1/handler.go``). They follow these rules:
+later to stop. An older kubelet never returns. For each resource, the older kubelet keeps two references to a
+plugin (``plugin/v1beta1/handler.go``). The *endpoint* is the plugin that the kubelet calls. The *current
+client* is the connection that the kubelet closes when a ListAndWatch stream ends. These rules apply:
 
-- A registration makes its socket the current client at once, and the endpoint when the socket has responded
-  to GetDevicePluginOptions. Earlier ListAndWatch streams stay open, and their lists still count.
+- A newly registered socket becomes the current client at once. It becomes the endpoint when it has responded
+  to GetDevicePluginOptions. Earlier ListAndWatch streams stay open, and the kubelet still applies their
+  device lists.
 - When **any** stream of the resource ends, the kubelet closes the current client, and marks the devices as
-  unhealthy. Without a current client, it does nothing (``runClient``).
+  unhealthy. Without a current client, the kubelet does nothing (``runClient``).
 - A registration that fails *clears* the current client, and changes nothing else (``connectClient``).
 - When the endpoint's connection breaks, the next call dials the same path again.
 
-So numaplace registers a symbolic link, and prepares the kubelet's return to the plugin before it responds to
-GetDevicePluginOptions:
+So numaplace registers a symbolic link in place of its own socket. Before numaplace responds to
+GetDevicePluginOptions, it prepares the kubelet's return to the plugin:
 
                       the link points to    the kubelet calls    current client
     CONNECTING        numaplace             the plugin           numaplace
@@ -34,9 +36,10 @@ compares the record with the node, and corrects the kubelet's devices if necessa
 
 If no daemon will watch the plugin afterwards, the last daemon *hands the resource back*. It registers the
 plugin's socket, which makes the plugin the current client again. This registration opens a further
-ListAndWatch stream. NVIDIA's plugin sends each device list on only one of its streams, so the kubelet could
-then apply an older list last, and keep a failed GPU. For that reason numaplace hands a resource back only if
-no daemon will watch, or if the kubelet has lost the plugin's devices.
+ListAndWatch stream. NVIDIA's plugin sends each device list on only one of its streams. With several streams,
+the kubelet could apply an older list after a newer list, and so treat a failed GPU as healthy. For that
+reason numaplace hands a resource back only if no daemon will watch, or if the kubelet has lost the plugin's
+devices.
 """
 
 from __future__ import annotations
@@ -53,7 +56,7 @@ for the next visit.
 
 
 class Phase(Enum):
-    """Each phase is one step that the caller of ``advance`` performs, and that ends with an ``Outcome``.
+    """Each phase is one step. The caller performs the step, and passes its ``Outcome`` to ``advance``.
 
     A plugin is *steady* when its socket has been unchanged, or missing, for longer than a quick restart
     takes.
@@ -74,14 +77,18 @@ class Phase(Enum):
     ATTACHED = auto()
     """Forward calls. The outcome is a ``Cause``."""
     YIELDING = auto()
-    """Clear the current client, which is now a second plugin.
+    """Clear the current client, because a second vendor plugin has registered the same resource.
 
-    Otherwise the kubelet would disconnect that plugin if the daemon were killed.
+    That plugin is now the current client. Without this step, the kubelet would disconnect that plugin if the
+    daemon were killed.
     """
     AWAITING_RESTART = auto()
-    """Wait until the plugin is steady, because it must not register between the next two phases."""
+    """Wait until the plugin is steady. It must not register between CLEARING_AGAIN and ENDING_STREAM."""
     CLEARING_AGAIN = auto()
-    """Clear the current client again. This also fails if the plugin's socket has changed since the wait."""
+    """Clear the current client again.
+
+    The step also counts as failed if the plugin's socket has changed since AWAITING_RESTART.
+    """
     ENDING_STREAM = auto()
     STOPPING = auto()
     """Finish the pending calls, and stop the server."""
@@ -114,14 +121,14 @@ class Cause(Enum):
     LEAVE = auto()
     """numaplace leaves for a reason that is not listed below.
 
-    The reason need not be stored: the later inspection either detects it, or does not depend on it.
+    The exact reason is not stored. If it matters for the next steps, the phase INSPECTING detects it.
     """
     DISCONNECTED = auto()
     """The plugin's stream to the kubelet has ended, although its socket may still respond."""
     REDIRECTED = auto()
     """numaplace is about to register the resource with a device list of its own."""
     SECOND_PLUGIN = auto()
-    """Another plugin may have registered the resource. numaplace stays, and gets no calls."""
+    """Another plugin may have registered the resource. numaplace stays attached, but gets no calls."""
 
 
 class Plugin(Enum):
@@ -147,14 +154,21 @@ class Inspection:
     """The state of the plugin and the kubelet while numaplace is not attached."""
 
     is_outdated: bool
-    """The record's kubelet has exited, or another registration of numaplace serves the resource."""
+    """The record no longer applies.
+
+    Either the kubelet for which it was written has exited, or another registration of numaplace serves the
+    resource.
+    """
     plugin: Plugin
     is_steady: bool
     """The plugin's socket has been unchanged, or missing, for longer than a quick restart takes."""
     devices: Devices
     has_second_plugin: bool
     has_started_since_visit: bool = False
-    """The plugin started after an earlier visit, so it started after the current client was last cleared."""
+    """The plugin has started since the previous visit.
+
+    Its registration is therefore more recent than the last clearing of the current client.
+    """
 
 
 Outcome = Result | Cause | Inspection
@@ -266,8 +280,9 @@ def _after_inspection(state: State, found: Inspection) -> Phase:
     if not state.uses_link:
         return _for_record_without_link(found)
     remedy = _remedy(state, found)
-    # Reporting an exit and handing back both register with the kubelet. That could race with the registration
-    # of a restarting plugin, and disconnect it or add a stream.
+    # Reporting an exit and handing back both register with the kubelet. Such a registration could race with
+    # the registration of a restarting plugin. It could then disconnect the plugin, or open a further
+    # ListAndWatch stream to the plugin.
     may_be_restarting = found.plugin is not Plugin.SAME and not found.is_steady
     if remedy in (Phase.REPORTING_EXIT, Phase.HANDING_BACK) and may_be_restarting:
         return Phase.WAITING
@@ -275,7 +290,7 @@ def _after_inspection(state: State, found: Inspection) -> Phase:
 
 
 def _remedy(state: State, found: Inspection) -> Phase:
-    """Return the step that corrects the kubelet's devices. ENDED keeps the record."""
+    """Return the phase that corrects the kubelet's devices. If that is ENDED, the record is kept."""
     if found.has_second_plugin:
         return Phase.ENDED
     is_disconnected = state.cause is Cause.DISCONNECTED and found.plugin is Plugin.SAME
@@ -285,8 +300,8 @@ def _remedy(state: State, found: Inspection) -> Phase:
     # failed exit report or hand-back has cleared the current client since.
     if found.has_started_since_visit and found.devices is not Devices.NONE and not state.failures:
         return Phase.FORGETTING if found.is_steady else Phase.WAITING
-    # If the plugin has not restarted, device ids that the record lacks come from a second plugin that has
-    # exited. After a restart, they may be the plugin's own.
+    # The kubelet may list device ids that are not in the record. If the plugin has not restarted, those ids
+    # come from a second plugin that has exited. If the plugin has restarted, the ids may be its own.
     has_foreign_list = found.devices is Devices.OTHER and found.plugin is Plugin.SAME
     if found.devices is Devices.NONE or has_foreign_list or state.is_last:
         return Phase.HANDING_BACK

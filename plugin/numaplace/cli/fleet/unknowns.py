@@ -11,7 +11,7 @@ from numaplace.core.state.view import NodeView
 
 
 class Unknowns:
-    """Collects what cannot be measured on several nodes. The object is truthy if there is anything."""
+    """Collects the unknown facts of several nodes. The object is truthy if any fact is unknown."""
 
     def __init__(self) -> None:
         self._nodes: dict[tuple[str, str], list[str]] = {}
@@ -34,7 +34,11 @@ class Unknowns:
 
 
 def gaps_of(state: State, view: NodeView) -> Iterator[tuple[str, str]]:
-    """Yield each fact that is unknown on the node, as the code of ``doctor``'s finding and a message."""
+    """Yield a code and a message for each fact that is unknown on the node.
+
+    ``numaplace doctor`` reports the same fact under the same code. The message continues the words "Unknown
+    on NODE:".
+    """
     if state.flat_bus:
         yield (
             "pci-bus-flat",

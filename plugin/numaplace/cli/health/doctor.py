@@ -19,8 +19,8 @@ from numaplace.doctor.cluster_objects import ClusterObjects, parse_cluster_objec
 from numaplace.doctor.findings import is_ok
 from numaplace.util.errors import InputError
 
-# The modules that collect the facts are imported only where they are used, because they need Linux.
-# ``simulate`` also runs on other systems, and imports this module for a shared option.
+# The modules that examine the node need Linux, so they are imported inside the functions that use them. This
+# module must also load on other systems, because ``simulate`` imports ``add_kubelet_option`` from it.
 if TYPE_CHECKING:
     from numaplace.doctor.collect import ProbeOptions
 

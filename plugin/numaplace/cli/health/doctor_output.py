@@ -35,10 +35,10 @@ def as_document(findings: Sequence[Finding]) -> dict[str, Any]:
 
 
 def as_text(findings: Sequence[Finding], *, colour: bool = False, verbose: bool = False) -> str:
-    """Return the findings by check, then their counts.
+    """Return the findings, grouped by check, and a last line with the number of findings of each level.
 
-    Unless ``verbose``, an ``ok`` finding without advice is left out. Checks that have only such findings are
-    named in one line.
+    Unless ``verbose`` is set, an ``ok`` finding without advice is left out. If that leaves a check with no
+    findings, the check is only named in the line "passed".
     """
     shown = [one for one in findings if verbose or one.level is not Level.OK or one.advice]
     parts = [

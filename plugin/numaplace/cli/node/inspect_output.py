@@ -41,9 +41,12 @@ _NAME_WIDTH = 26
 
 @dataclass(frozen=True, slots=True)
 class DaemonDetails:
-    """The responses of the daemon's endpoints. A field is ``None`` if its endpoint is unavailable.
+    """The responses of the daemon's HTTP endpoints. A field is ``None`` if its endpoint is unavailable.
 
-    ``unlocated`` has the pods whose devices from DRA claims cannot be shown, each with the reason.
+    ``core.steering`` explains steering, and ``daemon.features.relay`` explains the relay.
+
+    For some pods, the devices of their DRA claims cannot be shown. ``unlocated`` maps each of those pods to
+    the reason.
     """
 
     steering: Steering | None = None
@@ -247,7 +250,7 @@ def _resource_table(snapshot: Snapshot, *, colour: bool) -> str:
 
 
 def _places(snapshot: Snapshot, resource: ResourceName) -> Iterator[tuple[str, Usage]]:
-    """Yield the resource's usage on each NUMA node that has some of it.
+    """Yield the resource's usage on each NUMA node that has the resource.
 
     The usage of devices without a NUMA node comes last. If there is nothing to yield, yield one empty row.
     """
@@ -288,7 +291,10 @@ def _container_row(snapshot: Snapshot, container: ContainerUse, *, colour: bool)
 
 
 def _device_blocks(snapshot: Snapshot, container: ContainerUse) -> list[DeviceBlock]:
-    """Group the devices by resource and NUMA nodes; the kubelet lists each device and node separately."""
+    """Group the container's devices by resource and by NUMA nodes.
+
+    The kubelet does not group them: it reports a separate entry for each device and each NUMA node.
+    """
     groups: dict[tuple[ResourceName, int], list[DeviceId]] = {}
     for resource, ids in ids_by_resource(container.devices).items():
         for id_ in sorted(ids):

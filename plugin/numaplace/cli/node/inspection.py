@@ -93,7 +93,7 @@ def _interval(text: str) -> float:
 
 
 def main(argv: Sequence[str], console: Console) -> int:
-    """Print the node's state; return the exit code. ``InputError`` for an invalid configuration."""
+    """Print the node's state, and return the exit code. Raises ``InputError`` for invalid input."""
     arguments = parser().parse_args(argv)
     text = asyncio.run(_render(arguments, console))
     console.say(text)
@@ -143,10 +143,12 @@ async def read_node(
 
     ``arguments`` has the options of ``add_node_options``.
 
-    If a daemon responds, two things that the kubelet does not know are added. These are the NUMA nodes of the
-    devices that steering publishes without topology (``core.steering``), and the CPUs and memory that
-    numaplace has assigned through NRI. The result then also has the daemon's client and its ``/steering``
-    response.
+    If a daemon responds, it adds two facts that the kubelet does not know. The first is the real NUMA nodes
+    of the devices that the daemon has published without topology (``core.steering``). The second is the CPUs
+    and memory that the daemon has assigned through NRI.
+
+    Return the view of the node, a client for the daemon, and the daemon's ``/steering`` response. The last
+    two are ``None`` if no daemon responds.
     """
     address = _socket_address(arguments.socket or str(config.kubelet.pod_resources_socket))
     sysfs = arguments.sysfs or config.host.sysfs
@@ -172,7 +174,8 @@ async def read_node(
 def daemon_client(option: str | None, config: Config, *, elsewhere: bool) -> DaemonClient | None:
     """Return the client for ``--daemon``.
 
-    The default is the local daemon, or none if the command reads another node (``elsewhere``).
+    Without that option, the client calls the daemon on this machine. But if ``elsewhere`` is set, the command
+    may be reading another node, so the result is ``None``.
     """
     if option is not None:
         return None if option == "none" else DaemonClient(option)
@@ -181,7 +184,7 @@ def daemon_client(option: str | None, config: Config, *, elsewhere: bool) -> Dae
 
 
 def _socket_address(text: str) -> str:
-    """Return the PodResources address of ``--socket``; ``InputError`` when there is no such socket."""
+    """Return the PodResources address for ``--socket``. Raises ``InputError`` if the socket is missing."""
     address = text if text.startswith(_SCHEMES) else f"unix:{text}"
     path = Path(address.partition(":")[2])
     try:

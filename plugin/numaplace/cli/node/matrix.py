@@ -34,7 +34,7 @@ class Matrix:
     topology: NumaTopology
 
     def levels(self, name: str) -> Mapping[str, Level]:
-        """Return how near each other device is."""
+        """Return the level between the device ``name`` and each of the other devices."""
         place = self.devices[name].place
         return {
             other: level_between(place, one.place) for other, one in self.devices.items() if other != name

@@ -1,4 +1,7 @@
-"""``numaplace state``: the daemon's ``/state`` on one line, for ``--daemons`` of other commands."""
+"""``numaplace state``: prints the response of the daemon's ``/state`` endpoint as one line of JSON.
+
+Other commands, such as ``nodes`` and ``fit``, read these lines through their option ``--daemons``.
+"""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ OFF = "off"
 
 
 def with_withheld_topology(allocatable: Allocatable, steering: Steering | None) -> Allocatable:
-    """Give devices that the kubelet reports without topology their real NUMA nodes."""
+    """Add the real NUMA nodes to the devices whose topology steering has withheld from the kubelet."""
     real = {
         (withheld.resource, device.id): device.numa_nodes
         for withheld in (steering.withheld if steering else ())

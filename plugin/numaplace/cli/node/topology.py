@@ -48,7 +48,10 @@ def parser() -> ArgumentParser:
 
 
 def main(argv: Sequence[str], console: Console) -> int:
-    """Print the levels; return the exit code. ``InputError`` when there is nothing to read."""
+    """Print the PCIe distances between the devices, and return the exit code.
+
+    Raises ``InputError`` if sysfs cannot be read, or if the daemon that ``--daemon`` names does not respond.
+    """
     arguments = parser().parse_args(argv)
     config = load_config(console.config_file(arguments.config), env=console.env, flags={}).config
     client = daemon_client(arguments.daemon, config, elsewhere=arguments.sysfs is not None)
@@ -69,7 +72,10 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 def machine_devices(sysfs: Path, host: HostConfig) -> Iterator[PciDevices]:
-    """Yield the machine's GPUs and network cards. VFs are left out, because they are where their PFs are."""
+    """Yield the machine's GPUs and network cards.
+
+    VFs are left out, because a VF has the same position in the PCI tree as its PF.
+    """
     bus, places = PciBus(sysfs), PciPlaces(HostRoots(sysfs=sysfs, topology_file=host.topology_file))
     if not bus.readable:
         raise InputError(f"{bus.directory}: not a readable directory: is the host's /sys mounted elsewhere?")

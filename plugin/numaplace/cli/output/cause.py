@@ -12,9 +12,10 @@ from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.prediction.rejection import Need
 
 MOST_ADVISED_NODES = 20
-"""The most nodes on which a command searches for changes that would get a rejected pod admitted.
+"""The maximum number of nodes for which a command gives advice about a rejected pod.
 
-The search is limited because the command runs in a daemon's container, and shares its resources.
+To give advice, the command searches for changes that would get the pod admitted. That search is limited,
+because the command runs in a daemon's container, and shares the daemon's CPU and memory.
 """
 
 

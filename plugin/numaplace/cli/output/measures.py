@@ -1,4 +1,8 @@
-"""Tables and documents of placement measures, for ``simulate --compare`` and ``assess``."""
+"""Renders placement measures as tables and as JSON, for ``simulate --compare`` and ``assess``.
+
+The *measures* say how well a node's pods are placed, for example how many containers use more NUMA nodes than
+they need. ``core.state.measures`` defines them.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ _LABEL_COLUMNS, _CELL_COLUMNS = 27, 8
 
 
 def gpus_text(counts: Sequence[Measures | GpuNics]) -> str:
-    """Return sentences with the total numbers of GPUs that have NICs, and of those that are badly paired."""
+    """Return the totals of ``counts`` as sentences. ``core.state.gpu_nics`` defines each number."""
     return (
         f"GPUs with NICs: {sum(one.gpus for one in counts):.0f}. "
         f"Without a near NIC: {sum(one.far for one in counts):.0f}. "
@@ -30,7 +34,10 @@ def gpus_text(counts: Sequence[Measures | GpuNics]) -> str:
 
 
 def measures_table(rows: Mapping[str, Measures], *, colour: bool, turned: bool = False) -> str:
-    """Return a table with a row for each title. If ``turned``, transpose it: each measure gets a row."""
+    """Return a table with a row for each entry of ``rows``, whose keys are the titles of the rows.
+
+    If ``turned`` is set, the table is transposed, so that each measure gets a row.
+    """
     resources = sorted({name for measures in rows.values() for name in measures.imbalance})
     paired = any(measures.gpus for measures in rows.values())
     headings = (

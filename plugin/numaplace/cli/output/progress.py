@@ -1,4 +1,4 @@
-"""A progress bar on standard error: on a terminal only, and removed at the end."""
+"""A progress bar on standard error. It is drawn only on a terminal, and is erased at the end."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _EVERY_SECONDS = 0.2
 
 
 class Progress:
-    """Draws the share of ``total`` steps that are done. Close it before anything else is written."""
+    """Shows how many of ``total`` steps are done. Call ``close`` before writing any other output."""
 
     def __init__(
         self,

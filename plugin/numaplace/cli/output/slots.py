@@ -15,7 +15,8 @@ from numaplace.core.state.snapshot import Snapshot
 MAX_SLOTS = 256
 """The most slots that are drawn for one resource on one NUMA node.
 
-If there are more, as with the time slices of GPUs, only their number is shown.
+A resource may have more slots, for example if its devices are time slices of GPUs. Then only the numbers of
+free slots and of all slots are shown.
 """
 FREE, UNHEALTHY, OTHER = ".", "!", "#"
 _MEANINGS = {FREE: "free", UNHEALTHY: "unhealthy", OTHER: "other"}
@@ -63,8 +64,8 @@ def draw(
 ) -> str:
     """Draw several states of the same NUMA nodes side by side. ``columns`` has each state by its title.
 
-    ``split`` has, for each title, the pods that are split over NUMA nodes. They are highlighted if colour is
-    on. The pods in ``in_order`` get the letters A, B, C and so on, instead of their initials.
+    ``split`` maps each title to the pods that are split over NUMA nodes. Those pods are highlighted if colour
+    is on. The pods in ``in_order`` get the letters A, B, C and so on, instead of their initials.
     """
     places = list(next(iter(columns.values())))
     drawn = [one for slots in columns.values() for one in slots.values() if len(one) <= MAX_SLOTS]
@@ -89,8 +90,8 @@ def draw(
 def _marks(holders: Iterable[str], in_order: Sequence[str]) -> dict[str, str]:
     """Give each pod a letter.
 
-    The pods in ``in_order`` get A, B, C and so on. Any other pod gets its initial if that is still unused,
-    and otherwise the first unused letter. When no letter is left, a pod gets ``OTHER``.
+    The pods in ``in_order`` get A, B, C and so on. Any other pod gets the first letter of its name. If that
+    letter is taken, the pod gets the first unused letter. When no letter is left, a pod gets ``OTHER``.
     """
     marks = dict(zip(in_order, _LETTERS, strict=False))
     unused = list(_LETTERS[len(marks) :])

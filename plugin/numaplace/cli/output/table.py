@@ -27,7 +27,10 @@ Cell = str | int
 WIDTH = 100
 """The width, in characters, of output that does not go to a terminal."""
 FEWEST_COLUMNS = 16
-"""The width below which a column is not wrapped. A narrower column is harder to read than a long line."""
+"""Wrapping never makes a column narrower than this many characters.
+
+A narrower column would be harder to read than a long line.
+"""
 GAP = "    "
 """The space between two columns."""
 DETAIL_INDENT = 10
@@ -67,7 +70,8 @@ def render_table(
 ) -> str:
     """Return the table's lines without trailing blanks. Columns named in ``right`` are right-aligned.
 
-    On a terminal, wide columns are wrapped where lines would be too long, unless ``wrap`` is off.
+    If the table is wider than the terminal, the text of its widest columns is wrapped. ``wrap=False`` turns
+    that off.
     """
     cells = [list(map(str, row)) for row in rows]
     width = _width.get()
@@ -77,9 +81,10 @@ def render_table(
 
 
 def table_or_list(headings: Sequence[str], rows: Sequence[Sequence[str]], *, colour: bool = False) -> str:
-    """Return a table, or a list if the table would be too wide, so that no name is broken.
+    """Return the rows as a table, or as a list if the table would be too wide.
 
-    In the list, each row's first cell is a heading.
+    The list avoids breaking a long name over two lines. In the list, each row's first cell is a heading, and
+    the row's other cells follow on separate lines.
     """
     width = _width.get() or WIDTH
 
@@ -164,7 +169,7 @@ _UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 
 
 def human_bytes(size_bytes: int) -> str:
-    """Return the size in the largest binary unit that it fills, with one decimal where it is not whole."""
+    """Format the size with a binary unit and at most one decimal, such as ``2 GiB`` or ``1.5 MiB``."""
     size, unit = float(size_bytes), 0
     while size >= 1024 and unit < len(_UNITS) - 1:
         size, unit = size / 1024, unit + 1
@@ -184,7 +189,7 @@ def amount(resource: ResourceName, number: int) -> str:
 
 
 def sizes(blocks: Iterable[MemoryBlock]) -> str:
-    """Return the blocks' sizes, each with its type unless it is plain memory."""
+    """Return the sizes of the memory blocks as text. A size of hugepages is followed by their type."""
     return (
         ", ".join(
             human_bytes(block.size_bytes) + (f" {block.type}" if block.type != MEMORY else "")

@@ -1,6 +1,7 @@
 """``numaplace affinity -f FILE``: prints the node affinity that numaplace would add to a manifest's pods.
 
 The affinity depends on the chart's value ``goal``, which is ``pack`` or ``spread``.
+``core.scheduling.affinity`` describes the affinity's terms.
 """
 
 from __future__ import annotations
@@ -94,7 +95,7 @@ def _request(workload: Workload, templates: ClaimTemplates) -> Request:
 
 
 def _choice(workload: Workload) -> Choice:
-    """Return which affinity the pod gets: the one that its label selects, or else the default.
+    """Return which affinity terms the pod gets. The pod's ``CHOICE_LABEL`` overrides the default choice.
 
     The same label on the pod's namespace is not considered, because the manifest does not show it.
     """
@@ -117,8 +118,9 @@ def _choice(workload: Workload) -> Choice:
 def _has_replicas(workload: Workload) -> bool:
     """Return whether the workload's pods count as replicas, once their controller has created them.
 
-    Pod 0 of a StatefulSet is normally not a replica (see ``is_replica``). Here it counts as one, because the
-    user pastes the affinity into the template that all pods share.
+    A *replica* is a pod of a service that should keep away from the service's other pods (``is_replica``).
+    Pod 0 of a StatefulSet is normally not a replica. Here it counts as a replica, because the user pastes the
+    affinity into the template that all pods share.
     """
     kind, template = workload.kind, workload.template_section
     if kind == "Pod":

@@ -1,4 +1,7 @@
-"""The devices that a workload's claims request, from the claim templates in the same file."""
+"""Counts the devices that a workload requests through DRA claims.
+
+The counts come from the ResourceClaimTemplates in the workload's own manifest file.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,11 @@ class _Exactly(msgspec.Struct, rename="camel"):
 
 
 class _Request(_Exactly, rename="camel"):
-    """A device request of a claim. In API version v1beta1, the fields of ``exactly`` are in the request."""
+    """A device request of a claim.
+
+    API version v1beta1 has no field ``exactly``. There, fields such as ``count`` are directly in the request,
+    so this class inherits them.
+    """
 
     name: str = ""
     exactly: _Exactly | None = None
@@ -68,7 +75,7 @@ class Claimed:
 
 
 class ClaimTemplates:
-    """The ResourceClaimTemplates of a file. The constructor raises ``ManifestError`` if one is invalid."""
+    """The ResourceClaimTemplates of a file. An invalid template raises ``ManifestError``."""
 
     def __init__(self, templates: Sequence[Section]) -> None:
         self._devices = {
@@ -79,8 +86,8 @@ class ClaimTemplates:
     def claimed_by(self, workload: Workload) -> Claimed:
         """Count the devices that the workload's claims request.
 
-        A request is counted only if the scheduler simply takes the first free devices of a DeviceClass for
-        it.
+        A request is counted only if any free devices of its DeviceClass satisfy it. For example, a request
+        with selectors is not counted, and neither are the requests of a claim with constraints.
         """
         claimed = Claimed()
         for entry in items_at(workload.template_section, "spec", "resourceClaims"):

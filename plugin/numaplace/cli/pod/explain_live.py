@@ -2,8 +2,8 @@
 
 A pod may have been rejected, may be running, or may not have a node yet.
 
-A *verdict* is the prediction whether one node admits a pod. It comes from numaplace's *model* of that node's
-kubelet (``core.prediction``).
+A *verdict* is the prediction whether one node admits a pod. The prediction comes from numaplace's *model* of
+that node's kubelet (``core.prediction``).
 """
 
 from __future__ import annotations
@@ -42,8 +42,8 @@ MAX_PREDICTIONS = 20_000
 class LivePrediction:
     """The prediction of whether a node, as it is now, would admit a pod.
 
-    ``packed`` has the JSON document and the lines of text. They are compressed, because there may be
-    thousands of predictions.
+    ``packed`` holds the prediction's output in both forms: as a JSON document and as lines of text. The
+    output is compressed, because there may be thousands of predictions.
     """
 
     node: str
@@ -89,8 +89,8 @@ class LivePod:
     def scheduling_message(self) -> str:
         """The scheduler's message for a pending pod that has no node yet.
 
-        It explains why the pod is unscheduled even if some node would admit it. For example, the pod may be
-        waiting for a node that can align it.
+        A pod can stay unscheduled although some node would admit it, and this message explains why. For
+        example, the pod may be waiting for a node that can align its resources by NUMA node.
         """
         if self.state != PENDING or self.workload.node:
             return ""
@@ -112,9 +112,9 @@ def explain_live(
 ) -> list[LivePod]:
     """Explain each pod on its own node, or on all ``nodes`` if it is not bound to one.
 
-    ``records`` has the daemon's records of rejections, by pod UID. Each node is decoded only once, and
-    ``advance`` is called after each node. Raises ``InputError`` if more than ``MAX_PREDICTIONS`` would be
-    needed.
+    ``records`` has the daemon's records of rejections, by pod UID. Each node's state is decoded only once.
+    ``advance`` is called after each node, to report progress. Raises ``InputError`` if more than
+    ``MAX_PREDICTIONS`` predictions would be needed.
     """
     pods = [_live_pod(workload, records) for workload in workloads]
     by_node: dict[str, list[LivePod]] = {}
@@ -154,7 +154,7 @@ def _judge(node: FleetNode, pods: Sequence[LivePod]) -> None:
 
 
 def _known(node: FleetNode) -> KnownNode | str:
-    """Return the node's model, or why there is none."""
+    """Return the model of the node's kubelet, or a message that says why no model can be built."""
     if node.state is None or node.view is None:
         return node.problem or "the node's kubelet has not responded yet"
     if node.state.admission is None:
@@ -176,8 +176,8 @@ def _cause(known: KnownNode, found: LivePod) -> Cause:
 def _if_running(found: LivePod, cause: Cause, view: NodeView | None) -> Cause:
     """If the node has already admitted the pod, record the pod's allocations in ``found``.
 
-    The result then only explains why containers have no exclusive CPUs. For a pod that is not admitted,
-    ``cause`` is returned unchanged.
+    The returned ``Cause`` then only explains why containers have no exclusive CPUs. If the node has not
+    admitted the pod, ``cause`` is returned unchanged.
     """
     pod = found.pod
     use = next((one for one in view.pods if one.key == pod.key), None) if view else None

@@ -1,4 +1,8 @@
-"""Renders a simulated pod's decisions for ``numaplace explain`` as JSON and as tables, without any I/O."""
+"""Renders how a simulated pod was placed, as JSON and as tables, for ``numaplace explain``.
+
+A *decision* is the Topology Manager's choice of NUMA nodes for one container, or for the whole pod. A *mask*
+is a set of NUMA nodes. ``core.steering`` explains steering and withheld topology.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +67,10 @@ def as_document(explanation: Explanation) -> dict[str, Any]:
 
 
 def _strategy_options(explanation: Explanation) -> PolicyOptions:
-    """Return the options that hold the strategy: the Topology Manager's or the plugin's."""
+    """Return the options that hold the strategy, such as ``most-allocated``.
+
+    These are the options of numaplace's device plugin if it has any, and otherwise the Topology Manager's.
+    """
     return explanation.plugin or explanation.options
 
 
@@ -251,8 +258,8 @@ def _mask_table(explanation: Explanation, decision: DecisionView, *, colour: boo
 def _shown(decision: DecisionView) -> list[MaskView]:
     """Return the NUMA node sets for the table.
 
-    If there are too many, only single NUMA nodes and the candidates that are no wider than the chosen set
-    remain.
+    If there are more than ``MOST_ROWS`` sets, the table is shortened. It keeps the single NUMA nodes, and the
+    candidate sets that have no more NUMA nodes than the chosen set.
     """
     if len(decision.masks) <= MOST_ROWS:
         return list(decision.masks)

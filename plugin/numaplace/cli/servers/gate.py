@@ -1,6 +1,8 @@
 """``numaplace gate``: the admission webhooks for bindings and new pods.
 
-This *binding gate* announces each pod to its node's daemon before the pod is bound (``numaplace.gate``).
+Together they are called the *binding gate* (``numaplace.gate``). Before a pod is bound to a node, the gate
+tells that node's daemon about the pod. The gate can also add a node affinity to new pods, and a request for
+the *marker*, a placeholder device (``core.model.names.MARKER``).
 """
 
 from __future__ import annotations
@@ -150,7 +152,7 @@ def _schedulers(arguments: Namespace) -> frozenset[str]:
 async def _run(
     arguments: Namespace, credentials: Credentials, sockets: tuple[socket.socket, socket.socket]
 ) -> None:
-    # Imported after the arguments are checked: a usage error is reported at once.
+    # These modules are imported after the arguments are checked, so that a usage error is reported at once.
     with importing():
         from numaplace.gate.app import Gate, Settings
         from numaplace.gate.certificates import DirectoryCertificate, SecretCertificate
@@ -158,7 +160,8 @@ async def _run(
     # each read from it.
     keep_freed()
 
-    # The gate has few replicas, so it can keep idle connections open, which makes a burst faster.
+    # The gate has few replicas, so it can afford to keep idle connections to the API server open. A burst of
+    # requests is then faster.
     client = ApiClient(
         credentials, user_agent=f"numaplace-gate/{__version__}", limits=Limits(idle_seconds=60)
     )

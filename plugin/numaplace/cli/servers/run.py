@@ -18,11 +18,11 @@ from numaplace.daemon.watchdog.program import recover
 from numaplace.util.heap import give_back, importing, keep_freed
 
 STARTED_SECONDS = 2.0
-"""This long after the daemon's start, the memory that only the start needed is returned to the system."""
+"""The daemon waits this long after its start, and then returns its unused memory to the operating system."""
 
 
 def parser() -> ArgumentParser:
-    """Return the command's parser; the flags' destinations are the settings' key paths."""
+    """Return the command's parser. Each flag is stored under its setting's key, such as ``nri.mode``."""
     command = command_parser(
         "run",
         "Runs the device plugin of this node. SIGHUP reloads the configuration, SIGTERM stops.",
@@ -67,8 +67,8 @@ def _sources(arguments: Namespace, env: Mapping[str, str]) -> tuple[Path | None,
 def _recover_first(arguments: Namespace, env: Mapping[str, str]) -> None:
     """Repair the kubelet's device lists if an earlier daemon was killed while attached to vendor plugins.
 
-    ``core.attaching`` explains why the repair is needed. It runs before the configuration is validated, so
-    that it also happens if this daemon then fails to start.
+    ``core.attaching`` explains attaching, and why the repair is needed. The repair runs before the
+    configuration is validated, so that an invalid configuration cannot prevent it.
     """
     file, flags = _sources(arguments, env)
     for directory in likely_plugin_directories(file, env=env, flags=flags):

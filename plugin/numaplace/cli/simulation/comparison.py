@@ -37,8 +37,8 @@ def comparison_tables(
 ) -> str:
     """Return the tables of the comparison.
 
-    If the scenario only recreates the pods that run on a node, ``now`` has the measures of their present
-    placement. Otherwise it is ``None``.
+    If the scenario only recreates the pods that run on a node, ``now`` describes how well those pods are
+    placed at present (``core.state.measures``). Otherwise ``now`` is ``None``.
     """
     shown = [one for one in found if not one.problems]
     gated = any(one.setting.enforcement is Enforcement.GATE for one in shown)
@@ -78,8 +78,8 @@ def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) 
     for number, step in enumerate(scenario.steps):
         if not isinstance(step, Create):
             continue
-        # A pod's NICs are placed beside its GPUs, even if those are on several NUMA nodes. Using several NUMA
-        # nodes therefore does not show that such a pod is split, and this table does not mark it.
+        # A pod's NICs are placed beside its GPUs, even if the GPUs are on several NUMA nodes. So a pod with
+        # both GPUs and NICs may use several NUMA nodes on purpose, and this table never marks it as split.
         requested = {kinds.get(name) for one in step.pod.in_order for name in one.limits if one.limits[name]}
         paired = requested >= {DeviceKind.GPU, DeviceKind.NIC}
         several = len(step.pod.in_order) > 1
@@ -94,7 +94,10 @@ def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) 
 
 
 def _request(container: Container) -> str:
-    """Return a container's requests as text, with devices first and without their domains."""
+    """Return a container's requests as text, such as ``1 gpu + 4 cpu``.
+
+    Devices come first, and their resource names are shown without the domain.
+    """
     amounts = sorted(container.requests.items(), key=lambda item: ("/" not in item[0], item[0]))
     texts = (
         f"{number / 1000:g} cpu"

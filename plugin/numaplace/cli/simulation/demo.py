@@ -36,7 +36,8 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 async def _demo(console: Console, output: str, *, verbose: bool) -> int:
-    # Imported on use: completion loads every command's parser, and the emulator needs gRPC.
+    # These modules are imported here, because the kubelet emulator needs gRPC. Shell completion imports the
+    # module of every command, and should not have to load gRPC.
     from numaplace.cli.simulation.demo_output import (
         INTRODUCTION,
         conclusion,

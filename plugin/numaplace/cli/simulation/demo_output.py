@@ -1,7 +1,7 @@
 """Renders the runs of ``numaplace demo`` as a drawing, tables or JSON.
 
-A *goal* is the chart's name for a strategy: ``pack`` or ``spread``. A *split* pod has devices on several NUMA
-nodes.
+A *goal* is the chart's name for a placement strategy: ``pack`` fills one NUMA node first, and ``spread``
+balances the NUMA nodes. A *split* pod has devices on several NUMA nodes.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ def _nodes(landing: Landing) -> str:
 
 
 def run_document(run: DemoRun) -> dict[str, Any]:
-    """Return one run; ``strategy`` is null for the kubelet alone."""
+    """Return the JSON document of one run. Its ``strategy`` is null for a run without numaplace."""
     return {
         "strategy": None if run.setting.strategy is None else str(run.setting.strategy),
         "weights": run.setting.weights,

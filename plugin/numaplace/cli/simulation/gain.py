@@ -35,7 +35,10 @@ BETWEEN_NODES = (
 
 @dataclass(frozen=True, slots=True)
 class _Change:
-    """A measure before and after, rounded as in the table. Lower values are better."""
+    """A measure without numaplace (``before``) and with numaplace (``after``). Lower values are better.
+
+    Both values are rounded as in the tables of ``simulate --compare``.
+    """
 
     name: str
     before: float
@@ -59,11 +62,13 @@ def settings_of(goal: str) -> tuple[Setting, Setting, Setting]:
 def gain_sentences(
     found: Sequence[Compared], machine: Machine, *, without_nics: Sequence[Compared], goal: str
 ) -> Iterator[str]:
-    """Yield what is better and what is worse than without numaplace, and what NRI adds.
+    """Yield sentences that say which measures numaplace improves, and which it makes worse.
+
+    A last sentence counts the further containers that ``nri.mode: exclusive`` would give exclusive CPUs.
 
     If the pods request both GPUs and NICs, ``without_nics`` has the results for the same pods without their
-    NIC requests. Those results hold however the cluster provides its network. They are shown after the
-    results with NICs, because a nearby NIC brings the largest gain.
+    NIC requests. Those results also apply to a cluster whose pods do not request NICs as devices. The results
+    with NICs are shown first, because a nearby NIC brings the largest gain.
     """
     alone, placed, pinned = _results(found, goal)
     subject = f"with goal: {goal}"
@@ -85,7 +90,11 @@ def gain_sentences(
 
 
 def split_note(machine: Machine, found: Sequence[Compared]) -> str:
-    """Return a caveat if containers are split, but all GPU pairs have links that bypass the sockets."""
+    """Return a note that splits matter little on this machine, or "" if the note does not apply.
+
+    The note applies if some containers are split, and NVLink or XGMI connects every pair of GPUs. Traffic
+    between the GPUs then bypasses the CPU sockets.
+    """
     linked = [
         len(machine.links.get(resource, ())) == comb(len(machine.devices[resource]), 2)
         for resource in packable_gpus(machine.located)
@@ -142,7 +151,10 @@ def picture(scenario: Scenario, found: Sequence[Compared], *, goal: str, colour:
 
 
 def _slots(machine: Machine, run: Run) -> Slots:
-    """Return the devices in the file's order, so that a GPU is usually drawn above its nearest NIC."""
+    """Return the pod that holds each device, by NUMA node and resource.
+
+    The devices keep their order in the scenario, so that a GPU is usually drawn above its nearest NIC.
+    """
     holders = {
         (resource, id_): step.pod
         for step in run.steps

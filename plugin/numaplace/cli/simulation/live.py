@@ -54,7 +54,11 @@ def write_scenario(arguments: Namespace, console: Console) -> int:
 
 
 class _Reader:
-    """Reads a node once. With ``--socket`` the kubelet may be remote, so local sources are not used."""
+    """Reads a node's state once.
+
+    With ``--socket``, the kubelet may belong to another node. The kubelet's configuration, its version and
+    the pod specs are then not looked up on this machine or in the API server.
+    """
 
     def __init__(self, config: Config, env: Mapping[str, str], arguments: Namespace) -> None:
         self._config = config

@@ -39,7 +39,7 @@ Row = tuple[tuple[str, ...], str]
 
 
 def numa(mask: int | None) -> str:
-    """Return a mask's NUMA nodes as text, or ``any`` for ``None``."""
+    """Format a bit mask of NUMA nodes as text, such as ``0-1``. ``None`` becomes ``any``."""
     return "any" if mask is None else ranges(nodes_of(mask))
 
 
@@ -100,13 +100,13 @@ def _created(step: Created, *, colour: bool) -> Iterator[Row]:
 
 
 def _refused_by_steering(step: Created) -> str:
-    """Return a note if a kubelet that sees all topology would have admitted the container."""
+    """Return a note if the kubelet would have admitted the rejected container without steering."""
     stock = step.steering[-1].stock if step.steering else None
     return "; without steering it would be admitted" if stock is not None and stock.admitted else ""
 
 
 def _why_of(step: Created, container: ContainerResult) -> Iterator[str]:
-    """Yield why the container is where it is, and how near its devices are to each other."""
+    """Yield lines that say why the container got its NUMA nodes, and how close its paired devices are."""
     for reason in _decided_by(step, container).splitlines():
         if reason != NOTHING:
             yield f"reason: {reason}"
@@ -146,7 +146,10 @@ def _steered(steered: Steered, container: ContainerResult) -> str:
 
 
 def _by_plugin(container: ContainerResult) -> str:
-    """Return why numaplace chose the devices; empty where the Topology Manager left no choice."""
+    """Return why numaplace chose the devices of each resource.
+
+    A resource is left out if the Topology Manager's decision left numaplace only one choice.
+    """
     return "\n".join(
         f"{resource}: {why(one)}" if len(container.placements) > 1 else why(one)
         for resource, one in container.placements.items()
@@ -176,7 +179,7 @@ def _why(container: ContainerResult) -> str:
 
 
 def by_chance(container: ContainerResult) -> bool:
-    """Return whether neither numaplace nor the Topology Manager influenced the choice of the devices.
+    """Return true if the devices were chosen without any influence of numaplace or the Topology Manager.
 
     The kubelet then picks them at random, or follows the preference of a vendor's plugin.
     """
@@ -208,8 +211,8 @@ def percent(count: int, runs: int) -> str:
 def node_table(node: Sequence[NodeUse], *, colour: bool = False) -> str:
     """Return a table with a row for each resource on each NUMA node.
 
-    A NUMA node that has none of a resource gets no row for it, because some machines have many empty NUMA
-    nodes.
+    The row is left out if the NUMA node does not have the resource, because some machines have many empty
+    NUMA nodes.
     """
     headings = ("RESOURCE", "NUMA", "ALLOCATABLE", "ALLOCATED", "FREE", "SCORE")
     rows = []

@@ -159,7 +159,7 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 def _with_notes(scenario: Scenario, of_results: Iterable[str], console: Console) -> tuple[str, ...]:
-    """Print the notes about the results, and return them after the scenario's own notes."""
+    """Print the notes in ``of_results``. Return the scenario's own notes, followed by the printed notes."""
     added = tuple(of_results)
     for note in added:
         console.warn(f"note: {note}")

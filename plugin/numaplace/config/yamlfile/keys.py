@@ -16,9 +16,11 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Keys:
-    """A reader of one mapping. ``key`` is its path in the file, and ``problems`` is shared by the whole file.
+    """A reader of one mapping. ``key`` is the mapping's path in the file.
 
-    Read each expected key with ``take`` or a method that is built on it, and then call
+    The readers of all mappings in a file share one ``problems`` list.
+
+    Read each expected key with ``take``, or with a method that calls ``take``, such as ``value``. Then call
     ``reject_unknown_keys`` to report the other keys. A key without a value counts as not set.
 
     ``known`` holds the keys that an error message lists as allowed. ``done`` holds the keys that were read or
@@ -58,7 +60,8 @@ class Keys:
     def take(self, name: str, *, required: str = "") -> Node | None:
         """Mark a key as known, and return its node, or ``None`` if it is not set.
 
-        If ``required`` is given, a missing key is a problem, and ``required`` describes the expected value.
+        ``required`` is a description of the expected value. If it is given, a missing key adds a problem with
+        that description.
         """
         self.known.append(name)
         self.done.add(name)
@@ -83,7 +86,7 @@ class Keys:
         return () if node is None else self.read(ListOf(kind), node, name=name, default=())
 
     def texts(self, name: str, kind: Kind[str]) -> dict[str, str]:
-        """Return a mapping of strings, whose keys the user can choose freely."""
+        """Read the value of a key as a mapping from arbitrary names to strings."""
         opened = self.mapping(name)
         if opened is None:
             return {}

@@ -24,11 +24,12 @@ class Kind(Generic[T]):
 
     - ``allowed`` describes the valid values, for messages.
     - ``parse`` converts text to a value, or raises ``ValueError``. ``show`` is its inverse.
-    - ``schema`` approximates ``allowed`` in JSON Schema (draft 7), for YAML with typed values. It accepts
-      every documented spelling, and sometimes more: for example, it cannot check the bounds of a duration.
-      Its patterns use only the syntax that Python, ECMA 262 and RE2 share.
+    - ``schema`` describes the valid values in JSON Schema (draft 7). Unlike ``parse``, it applies to values
+      that YAML has already converted to numbers or booleans. The schema accepts every documented spelling. It
+      may also accept invalid values: for example, it cannot check the bounds of a duration. Its patterns use
+      only the syntax that Python, ECMA 262 and RE2 share.
     - With ``quoted``, a value that YAML reads as a number or boolean is rejected. Tools that rewrite the
-      file, such as Helm, would change its text.
+      file, such as Helm, could change an unquoted value, for example from ``1.40`` to ``1.4``.
     """
 
     allowed: str
@@ -57,7 +58,7 @@ BOOL = Kind("true or false", _parse_bool, _show_bool, {"type": "boolean"})
 
 
 def integer(lowest: int, highest: int) -> Kind[int]:
-    """Return the kind of a whole number within bounds, both included."""
+    """Return the ``Kind`` for whole numbers from ``lowest`` to ``highest``, inclusive."""
 
     def parse(text: str) -> int:
         if not re.fullmatch(r"-?[0-9]{1,18}", text) or not lowest <= int(text) <= highest:
@@ -90,7 +91,7 @@ CPU_LIST = Kind(
 
 
 def choice(table: Iterable[E], *, also: Mapping[str, E] | None = None, note: str = "") -> Kind[E]:
-    """Return the kind whose values are those in ``table``. ``also`` maps further spellings to values."""
+    """Return a ``Kind`` that accepts the values in ``table``. ``also`` maps further spellings to values."""
     spellings: dict[str, E] = {str(member): member for member in table} | dict(also or {})
 
     def parse(text: str) -> E:
@@ -130,7 +131,7 @@ def _show_path(value: Path | None) -> str:
 
 
 def path(*, empty: bool = False, longest_bytes: int = 4095) -> Kind[Path | None]:
-    """Return the kind of an absolute path; with ``empty``, an empty text reads as None."""
+    """Return the ``Kind`` for absolute paths. If ``empty`` is set, an empty text is read as ``None``."""
 
     def parse(text: str) -> Path | None:
         if empty and not text:

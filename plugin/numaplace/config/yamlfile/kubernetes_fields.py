@@ -1,6 +1,9 @@
-"""The names of Kubernetes' own fields, to tell a valid field that numaplace ignores from a misspelt one.
+"""The names of Kubernetes' own fields.
 
-They are the fields of ``KubeletConfiguration`` (kubelet/config/v1beta1), ``PodSpec`` and ``Container``
+numaplace reads only some of these fields. It uses the names to distinguish a misspelt field from a valid
+field that it ignores.
+
+The names are the fields of ``KubeletConfiguration`` (kubelet/config/v1beta1), ``PodSpec`` and ``Container``
 (core/v1) in Kubernetes 1.37 and 1.38. ``make e2e`` compares the kubelet's fields with the kubelet's own code.
 """
 

@@ -11,7 +11,7 @@ import yaml
 
 MAX_DEPTH = 64
 MAX_ENTRIES = 200_000
-"""The most values in a document. An alias counts as all the values that it stands for."""
+"""The maximum number of values in a document. An alias counts as all the values that it stands for."""
 
 MAX_KEY_LENGTH = 1000
 

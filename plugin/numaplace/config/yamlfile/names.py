@@ -123,7 +123,10 @@ class PfSelector:
     ranges: tuple[range, ...] = ()
 
     def covers(self, index: int | None) -> bool:
-        """Return whether the VF with this index is selected. An unknown index matches only without ranges."""
+        """Return whether the VF with this index is selected.
+
+        If the index is unknown (``None``), the VF is selected only if the selector has no ranges.
+        """
         return not self.ranges or any(index in one for one in self.ranges)
 
 

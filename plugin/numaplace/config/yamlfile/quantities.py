@@ -13,7 +13,10 @@ _SECONDS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
 
 
 def parse_duration(text: str) -> float:
-    """Return the seconds of ``200ms``, ``1.5s``, ``5m`` or ``1h``; ``ValueError`` for anything else."""
+    """Convert a duration such as ``200ms``, ``1.5s``, ``5m`` or ``1h`` to seconds.
+
+    Raises ``ValueError`` if the text is not a duration.
+    """
     match = _DURATION.fullmatch(text)
     if match is None:
         raise ValueError(f"not a duration: {text!r}")
@@ -21,7 +24,10 @@ def parse_duration(text: str) -> float:
 
 
 def show_duration(seconds: float) -> str:
-    """Return the duration in the largest unit that keeps it whole, else in milliseconds."""
+    """Format a duration with the largest unit that gives a whole number, such as ``5m`` or ``90s``.
+
+    A duration that is not a whole number of seconds is shown in milliseconds.
+    """
     for unit in ("h", "m", "s"):
         count = seconds / _SECONDS[unit]
         if count >= 1 and count == int(count):
@@ -30,7 +36,7 @@ def show_duration(seconds: float) -> str:
 
 
 def duration(shortest: str, longest: str) -> Kind[float]:
-    """Return the kind of a duration within bounds, in seconds."""
+    """Return the ``Kind`` for durations from ``shortest`` to ``longest``. Its parser returns seconds."""
     low, high = parse_duration(shortest), parse_duration(longest)
 
     def parse(text: str) -> float:

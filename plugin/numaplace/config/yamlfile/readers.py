@@ -34,9 +34,10 @@ class Refused(Exception):  # noqa: N818 - it carries several problems, not one e
 
 
 class Reader(Protocol):
-    """Parses and describes one setting. The loader, the flags and the documentation all use this.
+    """Parses and describes one setting. The loader, the flags and the docs all use readers.
 
-    ``scalar`` means that the value can be a single string, so that a flag or a variable can set it.
+    ``scalar`` means that the value can be a single string, so that a flag or an environment variable can set
+    it.
     """
 
     scalar: ClassVar[bool]

@@ -1,1 +1,1 @@
-"""Explains why a node rejects a pod, and finds the resize or eviction that would admit it."""
+"""Explains why a node rejects a pod, and finds changed requests or evictions that would get it admitted."""

@@ -1,8 +1,11 @@
 """Why a node admits or rejects a pod, and the smallest changes that would get it admitted.
 
-The commands ``explain`` and ``fit``, the message of a denied binding (``gate``) and the pod's Event all get
-their explanation from ``explain_pod``. The modules ``resize`` and ``evictions`` propose changes by counting
-free resources. A change is advised only if the model of the kubelet admits the pod with that change.
+The commands ``explain`` and ``fit``, the pod's Event, and the webhook that denies a pod's binding
+(``numaplace.gate``) all get their explanation from ``explain_pod``. The modules ``resize`` and ``evictions``
+propose changes by counting free resources. A change is advised only if the model of the kubelet
+(``core.prediction``) admits the pod with that change.
+
+A *mask* is a set of NUMA nodes, with one bit for each.
 """
 
 from __future__ import annotations
@@ -91,7 +94,10 @@ class KnownNode:
         return cls(model, view, requests, {**allocatable, **view.without_plugin}, hidden)
 
     def exceeded(self, pod: Pod, leaving: Collection[PodKey] = ()) -> tuple[ResourceName, ...]:
-        """Return the resources of which all pods together would request too much."""
+        """Return each resource whose allocatable amount would be exceeded if the node also ran ``pod``.
+
+        The requests of the pods in ``leaving`` are not counted.
+        """
         others = [amounts for key, amounts in self.requests.items() if key != pod.key and key not in leaving]
         return tuple(
             name
@@ -116,8 +122,9 @@ class NewAmount:
 class MemoryTie:
     """Free memory on the NUMA nodes ``mask`` that the memory manager cannot use.
 
-    The ``holders`` have memory on other sets of NUMA nodes that overlap ``mask``, and the memory manager uses
-    a NUMA node in only one set at a time. Each holder is (pod, mask, bytes).
+    The memory manager allocates from sets of NUMA nodes, and a NUMA node can belong to only one set at a
+    time. For example, while a container has memory on the set {0, 1}, no container gets memory on the set
+    {0}. ``holders`` lists the allocations that block ``mask`` in this way, each as (pod, mask, bytes).
     """
 
     mask: int
@@ -130,8 +137,8 @@ class Cause:
     """Whether the node admits a pod, why not, and which changes would help.
 
     If no ``prediction`` could be made, ``unknown`` is a clause that says why. ``shared`` maps each container
-    without exclusive CPUs to the reason why it has none. ``doubts`` are clauses that name facts which the
-    model cannot see. If there are any doubts, no change is advised.
+    without exclusive CPUs to the reason why it has none. Each of the ``doubts`` is a clause that says why the
+    prediction may be wrong. If there are any doubts, no change is advised.
 
     Each of the following changes is enough by itself to get the pod admitted:
 
@@ -141,9 +148,8 @@ class Cause:
     - ``policy`` is another Topology Manager policy for the node.
     - ``pod_scope`` is true if the Topology Manager scope ``pod`` would help.
 
-    ``too_large`` is true if no eviction can help. ``exceeded`` lists the resources of which all pods together
-    request more than the node has. ``absent`` lists the exceeded resources that the node does not have at
-    all.
+    ``too_large`` is true if no eviction can help. A resource is in ``exceeded`` if all pods together request
+    more of it than the node has. ``absent`` lists the exceeded resources that the node does not have at all.
     """
 
     pod: Pod
@@ -172,10 +178,12 @@ class Cause:
 
 
 def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lambda: True) -> Cause:
-    """Admit the pod in the model of the node, without any running pod of the same name.
+    """Predict whether the node admits the pod. If it does not, search for changes that would help.
 
-    ``proceed`` is called before each further admission. If it returns false, the search ends with the
-    changes that are verified so far.
+    If a pod with the same namespace and name already runs on the node, its allocations count as free.
+
+    The search tries each change in the model of the kubelet, and calls ``proceed`` before each trial. If
+    ``proceed`` returns false, the search ends with the changes that are verified so far.
     """
     node = known.model
     cause = Cause(pod, shared=dict(_shared(node, pod)), node_policy=node.policy)
@@ -200,7 +208,7 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
     cause = replace(cause, tie=_memory_tie(node, search.snapshot, rejection))
     if doubts:
         return cause
-    # If the rejection has ``reuse``, it already names the init containers that cause it.
+    # If ``rejection.reuse`` is set, it already names the init containers that cause the rejection.
     without_init = () if rejection.reuse else search.without_init(state, rejection)
     pod_scope = (
         bool(rejection.reuse or without_init)
@@ -251,8 +259,8 @@ class _Search:
 
     def __init__(self, known: KnownNode, pod: Pod, proceed: Callable[[], bool]) -> None:
         self._known, self._node, self._pod = known, known.model, pod
-        # Ignore allocated devices that no PodResources List response shows. They may belong to earlier
-        # containers of the rejected pod itself.
+        # Ignore the devices that were just allocated, and that PodResources does not list yet. They may
+        # belong to earlier containers of the rejected pod itself.
         self._view = replace(known.view, granted={})
         self._proceed = proceed
         self._trials_left = MAX_TRIALS
@@ -285,9 +293,9 @@ class _Search:
     def without_init(self, state: ManagersState, rejection: Rejection) -> tuple[str, ...]:
         """Return init containers whose removal gets the pod admitted.
 
-        The result is empty if the rejected container is itself an init container.
+        Under the scope ``pod``, for example, the largest init container can set the whole pod's request.
 
-        For example, under the scope ``pod``, the largest init container can set the whole pod's request.
+        The result is empty if the rejected container is itself an init container.
         """
         pod = self._pod
         names = [one.name for one in pod.init_containers if one.kind is ContainerKind.INIT]
@@ -306,7 +314,7 @@ class _Search:
         return tuple(names) if self._trials_left >= 0 else ()
 
     def resize(self, state: ManagersState, pod: Pod, rejection: Rejection) -> Pod | None:
-        """Return the pod with changed requests that the node admits, or ``None`` if none are found.
+        """Return a copy of the pod whose requests are changed so that the node admits it, or else ``None``.
 
         The requests of containers after the rejected container may have to change, too.
         """
@@ -330,7 +338,10 @@ class _Search:
         return None
 
     def evict(self, rejection: Rejection) -> tuple[PodKey, ...] | None:
-        """Return the fewest pods found whose eviction helps; ``None`` if the empty node rejects the pod."""
+        """Search for as few pods as possible whose eviction gets the pod admitted, and return them.
+
+        The result is empty if the search finds no set. It is ``None`` if even the empty node rejects the pod.
+        """
         holders = tuple(use.key for use in self.snapshot.pods if use.holds_resources)
         leaving = proposed = next(filter(self._helps, self._proposed_evictions(rejection)), None)
         if leaving is None:
@@ -346,8 +357,8 @@ class _Search:
                 leaving = fewer
         if proposed is None and self._trials_left < 0:
             return ()  # The search has ended early: most of these pods may not be in the way.
-        # The proposals treat the pod as one request, but its containers may go to different NUMA nodes. So a
-        # smaller set of pods may do.
+        # The proposals treat the pod as one request, but its containers may go to different NUMA nodes. So
+        # evicting fewer pods may be enough.
         for size in range(1, len(leaving) if len(self._pod.in_order) > 1 else 0):
             if comb(len(holders), size) > MAX_SUBSETS:
                 break
@@ -376,7 +387,8 @@ def _differences(pod: Pod, resized: Pod) -> Iterator[NewAmount]:
 def _blocking_memory(snapshot: Snapshot, mask: int) -> Iterator[tuple[PodKey, int, int]]:
     """Yield (pod, mask, bytes) of the allocations that keep the memory manager from using ``mask``.
 
-    These are on a different but overlapping set of NUMA nodes (``calculateHints``).
+    An allocation blocks ``mask`` if its NUMA nodes overlap ``mask`` without being equal to it (the kubelet's
+    ``calculateHints``).
     """
     for use in snapshot.pods:
         sizes = Counter[int]()
@@ -426,7 +438,10 @@ def _doubts(known: KnownNode, pod: Pod) -> Iterator[str]:
 
 
 def _shared(node: KubeletModel, pod: Pod) -> Iterator[tuple[str, str]]:
-    """Yield each container without exclusive CPUs, and why (CPU manager, ``guaranteedCPUs``)."""
+    """Yield the name of each container that gets no exclusive CPUs, with the reason.
+
+    The rules are those of ``guaranteedCPUs`` in the kubelet's CPU manager.
+    """
     if node.cpu is None:
         return
     if not isinstance(node.cpu, StaticCpuPolicy):

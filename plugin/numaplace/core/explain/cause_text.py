@@ -1,6 +1,6 @@
-"""Formats a ``Cause`` as sentences.
+"""Formats a ``Cause``, the explanation of a pod's admission or rejection, as sentences.
 
-If a function is called with ``private``, its text names no pod of another namespace.
+If a function is called with ``private``, its text names only pods in the explained pod's own namespace.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ _NAMED_POD = re.compile(r"\bpod ([^\s/]*)/\S+")
 
 
 def summary(cause: Cause) -> str:
-    """Return the text of an Event, or of a denied binding (``gate``).
+    """Return the text for the pod's Event, or for the webhook that denies its binding (``numaplace.gate``).
 
-    The pod's owner reads it, so node settings are not advised.
+    The text is for the pod's owner, so it does not advise changes to the node's settings.
     """
     return " ".join((*why_rejected(cause, private=True), *_changes(cause, private=True)))
 
 
 def why_rejected(cause: Cause, *, private: bool = False) -> Iterator[str]:
-    """Yield the cause of a rejection, or why it is not known, and what the model cannot see."""
+    """Yield sentences that say why the pod is rejected, or why the cause is unknown. The caveats follow."""
     if cause.unknown:
         yield f"The cause is not known: {_scrubbed(cause) if private else cause.unknown}."
     if (rejection := cause.rejection) is not None:
@@ -45,14 +45,14 @@ def why_rejected(cause: Cause, *, private: bool = False) -> Iterator[str]:
 
 
 def caveats(cause: Cause) -> Iterator[str]:
-    """Yield a sentence for each fact that the model of the kubelet cannot see."""
+    """Yield a sentence for each reason why the prediction of the kubelet's decision may be wrong."""
     if cause.prediction is not None and not cause.prediction.certain:
         yield "The result may depend on the devices that a device plugin chooses for an earlier container."
     yield from (f"Note: {doubt}." for doubt in cause.doubts)
 
 
 def would_help(cause: Cause) -> Iterator[str]:
-    """Yield a sentence for each change that gets the pod admitted. It may name pods of any namespace."""
+    """Yield a sentence for each change that gets the pod admitted. Pods of any namespace may be named."""
     yield from _changes(cause, private=False)
     if cause.policy is not None:
         yield f"It would be admitted under the policy {cause.policy}."
@@ -70,7 +70,10 @@ def why_shared(cause: Cause) -> Iterator[str]:
 
 
 def _rule(rejection: Rejection, policy: PolicyName | None) -> Iterator[str]:
-    """Yield the policy's rule that the request breaks, unless a lack of free resources explains it."""
+    """Yield a sentence about the rule of the Topology Manager policy that the request breaks.
+
+    Yield nothing if a lack of free resources alone explains the rejection.
+    """
     hinted = [need for need in rejection.needs if need.fits is not None]
     widths = {need.resource: need.prefers for need in hinted if need.prefers}
     if policy is PolicyName.SINGLE_NUMA_NODE:

@@ -1,6 +1,7 @@
 """Proposes the fewest pods whose eviction frees enough resources.
 
-This module only counts free resources. The caller checks each proposal in the model of the kubelet.
+This module only counts free resources. The caller checks each proposal in the model of the kubelet
+(``core.prediction``).
 """
 
 from __future__ import annotations
@@ -19,7 +20,9 @@ from numaplace.core.state.snapshot import Held, Snapshot
 
 MAX_MASKS = 64
 MAX_COMBINATIONS = 1000
-"""The most sets of pods of one size that are compared. Beyond that, pods are picked greedily, largest first.
+"""The limit of the exhaustive search for pods to evict.
+
+If there are more sets of pods of one size than this, the pods are picked greedily, largest first.
 """
 
 
@@ -46,7 +49,7 @@ def held_by(snapshot: Snapshot, pods: Sequence[PodKey]) -> Mapping[PodKey, Amoun
 
 
 Places = Mapping[ResourceName, int]
-"""Maps each resource to the mask of the NUMA nodes that it should come from.
+"""Maps each resource to the NUMA nodes that it should come from, as a *mask* with one bit per NUMA node.
 
 The mask is 0 if the resource's devices have no NUMA node.
 """
@@ -55,15 +58,16 @@ The mask is 0 if the resource's devices have no NUMA node.
 def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodKey, ...]]:
     """Return sets of pods whose eviction frees enough resources for the request ``total``.
 
-    Sets with fewer pods come first. Among sets of equal size, the set that holds less of the node comes
-    first. ``_places`` explains ``spread``.
+    Sets with fewer pods come first. Among sets of equal size, the set whose pods hold the smaller share of
+    the node's resources comes first. ``_places`` explains ``spread``.
     """
     holding = (
         pod for pod in now.pods if any(one.devices or one.cpus or one.memory for one in pod.containers)
     )
     now, members = merged_sharers(replace(now, pods=tuple(holding)))
     capacity = {name: now.usage(name, now.topology.mask).allocatable for name in now.tallies}
-    # Pods that share a device must be evicted together, and weigh more than any single pod.
+    # Pods that share a device must be evicted together, so they were merged into one pod above. Give each
+    # merged pod a higher weight than any single pod can have.
     weights = {
         pod.key: _weight(now, pod, capacity) + (len(members[pod.key]) - 1) * len(capacity) for pod in now.pods
     }
@@ -118,10 +122,14 @@ def _blocks_memory(held: Iterable[Held], places: Places) -> bool:
 def _places(now: Snapshot, total: Amounts, *, spread: bool) -> Iterator[Places]:
     """Yield each choice of NUMA nodes that the resources may come from.
 
-    Each resource comes from as few NUMA nodes as have the capacity for it. The candidates are the sets of
-    NUMA nodes that can hold the resource that needs the most NUMA nodes. Within a candidate, each other
-    resource takes the subset on which most of that resource is free. With ``spread``, all resources come from
-    the whole candidate instead, which then stands for the Topology Manager's affinity.
+    Each resource should come from the fewest NUMA nodes that have the capacity for the requested amount. The
+    resource that needs the most NUMA nodes determines the *candidates*: each set of that many NUMA nodes that
+    can hold this resource is a candidate. Every other resource then comes from the subset of the candidate
+    that has the largest free amount. For example, if the GPUs need NUMA nodes 0 and 1 and the CPUs fit on
+    one, the CPUs come from whichever of the two has more free CPUs.
+
+    With ``spread``, every resource comes from the whole candidate instead. The candidate then represents the
+    NUMA affinity that the Topology Manager would choose.
     """
     anywhere = {
         name: 0
@@ -186,7 +194,7 @@ def _weight(now: Snapshot, pod: PodUse, capacity: Amounts) -> float:
 def fewest(holders: Iterable[Holder], lacking: Amounts) -> tuple[PodKey, ...] | None:
     """Return the fewest pods that free the ``lacking`` amounts; ``None`` if all pods together do not.
 
-    Among sets of equal size, the one with the lowest weight wins.
+    Among sets of equal size, the set with the lowest total ``Holder.weight`` wins.
     """
     if not lacking:
         return ()
@@ -233,7 +241,10 @@ def _lower_bound(useful: Sequence[Holder], lacking: Amounts) -> int:
 
 
 def _without_equals(useful: Sequence[Holder], *, keep: int) -> list[Holder]:
-    """Drop interchangeable pods: among pods that free equal amounts, keep the ``keep`` lightest pods."""
+    """Drop interchangeable pods: of those that free equal amounts, only ``keep`` pods remain.
+
+    The pods with the lowest weights remain, because ``useful`` is sorted by weight.
+    """
     seen: dict[tuple[int, ...], int] = {}
     kept = []
     for one in useful:

@@ -1,7 +1,10 @@
-"""The remedies for a container that is split over NUMA nodes, which several commands and Events print."""
+"""The advice that several commands and Events give if a container uses more NUMA nodes than it needs."""
 
 ALIGNING_REMEDY = "use an aligning policy, such as topologyManagerPolicy: best-effort"
-"""This remedy does not offer ``nri.mode``, which is disabled while the kubelet assigns CPUs or memory."""
+"""The remedy for a node whose kubelet assigns CPUs or memory without aligning them.
+
+It does not suggest numaplace's own pinning (``nri.mode``), because that is disabled on such a node.
+"""
 
 CLAIM_REMEDY = "request the devices in a claim with a constraint on their NUMA node (docs/dra.md)"
 

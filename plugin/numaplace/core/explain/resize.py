@@ -1,6 +1,7 @@
-"""Proposes new requests for a rejected pod that fit the free resources and differ little from its own.
+"""Proposes small changes to a rejected pod's requests, so that the requests fit the free resources.
 
-This module only counts free resources. The module ``cause`` checks each proposal in the model of the kubelet.
+This module only counts free resources. The module ``cause`` checks each proposal in the model of the kubelet
+(``core.prediction``). A *mask* is a set of NUMA nodes, with one bit for each.
 """
 
 from __future__ import annotations
@@ -20,13 +21,13 @@ from numaplace.core.topology_manager.options import PolicyName
 
 MEMORY_STEP_BYTES = 1 << 20
 MAX_NUMA_NODES = 8
-"""On a larger machine only single NUMA nodes and the whole machine are considered."""
+"""On a machine with more NUMA nodes than this, only single NUMA nodes and the whole machine are tried."""
 
 
 def resized_pods(
     node: KubeletModel, pod: Pod, rejection: Rejection, *, memory_open: Callable[[int], bool]
 ) -> Iterator[Pod]:
-    """Yield the pod with other requests for the rejected container, the smallest change first.
+    """Yield copies of the pod in which the rejected container has changed requests, smallest change first.
 
     ``memory_open`` says whether the memory manager may allocate from a mask.
     """
@@ -56,11 +57,13 @@ def _masks(node: KubeletModel) -> list[int]:
 
 
 def _fitted(node: KubeletModel, needs: Sequence[Need], mask: int) -> Amounts:
-    """Return the amounts closest to ``needs`` that are free on the mask; empty if there are none.
+    """Return amounts that are free on the mask, and as close as possible to the requested ``needs``.
 
-    Under ``restricted``, each amount must also exceed the capacity of any narrower mask, or the kubelet would
-    prefer fewer NUMA nodes for it. Memory and hugepages share their hints, so it is enough if one of the two
-    exceeds that capacity.
+    The result is empty if some resource has no suitable amount.
+
+    Under the policy ``restricted``, each amount must also be too large for any mask with fewer NUMA nodes.
+    Otherwise the kubelet would prefer the smaller mask for that resource. Memory and hugepages share their
+    hints, so it is enough if one of the two is too large for the smaller masks.
     """
     narrower = width(mask) - 1 if node.refuses else 0
     wide_memory = any(is_memory(need.resource) and need.amount > need.capacity_of(narrower) for need in needs)

@@ -1,8 +1,11 @@
-"""Where a node could align a request, now or after evicting pods. The result is advice for people.
+"""Finds the NUMA nodes on which a node could align a request, either now or after evicting pods.
 
-``evictions`` proposes pods to evict by counting free resources. The reimplemented kubelet managers then check
-each proposal, so no advice leads to a request that the node's own policy would still *split*, that is, put on
-more NUMA nodes than it needs.
+The result is only advice for people: nothing here evicts a pod. A *mask* is a set of NUMA nodes, with one bit
+for each.
+
+``evictions`` proposes pods to evict by counting free resources. The model of the kubelet's resource managers
+(``core.prediction``) then checks each proposal. A proposal is dropped if the node's own policy would still
+*split* the request, that is, put it on more NUMA nodes than it needs.
 """
 
 from __future__ import annotations
@@ -42,7 +45,7 @@ from numaplace.core.topology_manager.options import PolicyName
 
 NO_LIMIT = 1 << 60
 MAX_TRIES = 4
-"""How many sets of pods to evict the managers check, smallest first."""
+"""The maximum number of eviction proposals that are checked. Proposals with fewer pods come first."""
 
 _UNALIGNED = f"its policy (none) takes CPUs or memory from other NUMA nodes; {ALIGNING_REMEDY}"
 
@@ -67,10 +70,11 @@ class Room:
 
 
 def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ()) -> Room:
-    """Return where a container with this request would be aligned; ``but`` are pods that count as deleted.
+    """Return where a container with this request would be aligned. The pods in ``but`` count as deleted.
 
-    Aligned means as good as on the empty node: all resources from the same NUMA nodes where possible, and
-    from as few as the hardware allows. Amounts are whole CPUs, bytes and devices.
+    A container is *aligned* if it is placed as well as it would be on the empty node. Its resources then come
+    from the same NUMA nodes where possible, and from as few NUMA nodes as the hardware allows. Amounts are
+    whole CPUs, bytes and devices.
     """
     model = replace(model_of(node), scope=Scope.CONTAINER)
     if model.cpu is None or model.memory is None:
@@ -100,7 +104,7 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
 
 
 def upper_bounds(node: NodeView, request: Amounts) -> dict[ResourceName, int]:
-    """Return how much the node has of each requested resource that is not one of its devices.
+    """Return the node's total amount of each requested resource, except for the node's device resources.
 
     CPU is in millicores. An extended resource that the node does not have at all gets the amount 0.
     """
@@ -126,8 +130,8 @@ def rejection_cause(node: NodeView, request: Amounts) -> Cause | None:
 def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKey]) -> Room:
     if mask := judge.mask(now):
         return Room(mask)
-    # Build the empty node anew, so that it also drops the devices that were allocated to pods which
-    # PodResources does not list yet.
+    # Build a new view for the empty node. Merely removing the pods would leave the devices in use that were
+    # just allocated, and that PodResources does not list yet.
     empty = NodeView.of(node.topology, node.allocatable, devices=node.devices, located=node.located)
     if not judge.compare_with(empty.snapshot):
         return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
@@ -151,7 +155,10 @@ def _no_eviction(node: NodeView, wanted: Amounts) -> str:
 
 
 def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but: Collection[PodKey]) -> Room:
-    """Return the room under the policy ``none``, where the managers and numaplace each choose separately."""
+    """Return the ``Room`` under the Topology Manager policy ``none``.
+
+    Under that policy, the kubelet's managers and numaplace each choose their NUMA nodes separately.
+    """
     # This is imported here, because loading the placement code slows the start of each command by a seventh,
     # and many requests do not need it.
     from numaplace.core.explain.unaligned import landing_mask
@@ -182,9 +189,10 @@ class _UnknownError(Exception):
 class _Judge:
     """Decides on which NUMA nodes a request would be aligned, given a snapshot of the node.
 
-    At first, aligned means on NUMA nodes that all resources prefer, which is quick to find out. Some requests
-    have no such NUMA nodes even on the empty node, such as one CPU with 8 GPUs that span two NUMA nodes.
-    After ``compare_with``, such a request counts as aligned if it is placed no worse than on the empty node.
+    At first, a request counts as aligned only if all its resources prefer the same NUMA nodes. That test is
+    quick, but some requests fail it even on the empty node. For example, one CPU prefers one NUMA node, while
+    8 GPUs may need two. After a call of ``compare_with``, such a request counts as aligned if it is placed no
+    worse than on the empty node.
     """
 
     def __init__(self, model: KubeletModel, wanted: Request, located: LocatedResources) -> None:
@@ -218,7 +226,7 @@ class _Judge:
         return self._best.admitted
 
     def mask(self, snapshot: Snapshot) -> int:
-        """Return the NUMA nodes on which the request would be aligned, 0 for none."""
+        """Return the mask on which the request would be aligned, or 0 if it would not be aligned."""
         if self._best is None:
             return self._preferred(snapshot)
         found = predict(self._lenient, _state(self._lenient, snapshot), self._wanted)
@@ -260,7 +268,9 @@ def _state(model: KubeletModel, snapshot: Snapshot) -> ManagersState:
 
 
 def _merged(snapshot: Snapshot) -> Snapshot:
-    """Merge all CPUs and memory into one holder: the prediction is the same, and its state is built faster.
+    """Return a snapshot in which one placeholder pod holds the CPUs and memory of all containers.
+
+    The prediction stays the same, but ``state_of`` builds the managers' state faster.
 
     Pods with pod-level resources stay as they are, because ``state_of`` checks them.
     """

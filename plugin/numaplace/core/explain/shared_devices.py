@@ -16,7 +16,7 @@ _Device = tuple[ResourceName, DeviceId]
 
 
 def without_repeats(containers: Iterable[ContainerUse]) -> tuple[ContainerUse, ...]:
-    """Return the containers, with each device only in the first one that has it."""
+    """Return the containers, but list each shared device only in the first container that uses it."""
     found, seen = [], set[_Device]()
     for container in containers:
         blocks = (

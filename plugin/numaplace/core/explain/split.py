@@ -34,12 +34,14 @@ def split_text(
 ) -> str:
     """Return the cause and the remedy.
 
-    ``ours`` are the resources that numaplace assigns, CPUs included. The ``claimed`` ones come through DRA.
+    ``ours`` lists the resources that numaplace assigns, which may include CPUs. ``claimed`` lists the
+    resources that come from DRA claims.
     """
     if scattered := _split_alone(split, snapshot, claimed):
         return f"Cause: the scheduler has chosen its {listed(scattered)} through DRA. Remedy: {CLAIM_REMEDY}"
     room = _Room(split, snapshot)
-    # ``misaligned_in`` has already iterated over these sets, so their number is within that function's limit.
+    # This list stays short enough, because ``core.state.misaligned`` has already iterated over the same sets
+    # of NUMA nodes, and limits their number.
     masks = list(map(mask_of, combinations(snapshot.topology.nodes, split.needed)))
     fitting = next((mask for mask in masks if all(room.fits(name, mask) for name in room.amounts)), None)
     if fitting is None:
@@ -72,9 +74,10 @@ def split_text(
 def _split_alone(
     split: Misaligned, snapshot: Snapshot, resources: Collection[ResourceName]
 ) -> list[ResourceName]:
-    """Return those of ``resources`` that the container holds, if they alone span too many NUMA nodes.
+    """Return the container's resources that are in ``resources``, if they are enough to cause the split.
 
-    Too many means more than the whole container needs. Otherwise the result is empty.
+    They cause the split if together they span more NUMA nodes than the whole container needs. If they do not,
+    the result is empty.
     """
     held = [(name, mask) for name, mask, _ in snapshot.held(split.container) if name in resources]
     is_too_wide = width(union_of(mask for _, mask in held)) > split.needed
