@@ -76,8 +76,8 @@ def add_node_options(command: ArgumentParser | _ArgumentGroup) -> None:
     command.add_argument(
         "--daemon",
         metavar="URL",
-        help="the daemon's URL, for withheld topology and pinned CPUs, or none (default: http.address on "
-        "this machine; none with --socket)",
+        help="the daemon's URL, or none. The daemon adds the topology and the pinned CPUs that the kubelet "
+        "does not know (default: http.address on this machine; none with --socket)",
     )
 
 

@@ -46,8 +46,8 @@ def parser() -> ArgumentParser:
         "--filename",
         metavar="MANIFEST",
         type=Path,
-        help="pods or workloads, as for kubectl apply or from kubectl get; - is standard input, after a line "
-        "--- if --daemons reads it too",
+        help="pods or workloads, as for kubectl apply or from kubectl get; - is standard input. If --daemons "
+        "is - too, its input comes first, then a line ---, then the manifest",
     )
     command.add_argument("--pod", metavar="NAME", help="the scenario's pod (default: the last one created)")
     command.add_argument("-n", "--namespace", metavar="NAME", help="with -f: for objects without a namespace")

@@ -73,8 +73,8 @@ def parser() -> ArgumentParser:
         "--runs",
         metavar="N",
         type=int,
-        help="run it N times with different random choices, and show the frequency of each outcome; with "
-        f"--compare, applies without numaplace (default there: {COMPARED_RUNS}, or fewer)",
+        help="run it N times with different random choices, and show the frequency of each outcome. With "
+        f"--compare, only the run without numaplace is repeated, by default up to {COMPARED_RUNS} times",
     )
     command.add_argument(
         "--seed",
