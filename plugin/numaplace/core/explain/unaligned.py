@@ -1,9 +1,10 @@
-"""Where a container lands under the policy ``none``, where each of its resources is chosen separately.
+"""Predicts the NUMA nodes of a new container under the Topology Manager policy ``none``.
 
-Under that policy it is not enough that one NUMA node has room. The static CPU manager and the memory manager
-each choose without regard to the other resources, and numaplace can only put the devices beside their choice.
-For example, a pod holds all GPUs and two CPUs of NUMA node 0. NUMA node 1 is empty, but the next container
-with a GPU and two CPUs is *split* over both NUMA nodes, because the CPU manager fills NUMA node 0 first.
+Under that policy, a container may be misaligned even if one NUMA node has room for it. The static CPU manager
+and the memory manager each choose without regard to the other resources. numaplace can only choose devices
+near the CPUs or memory that they choose. For example, a pod holds all GPUs and two CPUs of NUMA node 0. NUMA
+node 1 is empty, but the next container with a GPU and two CPUs is *split* over both NUMA nodes, because the
+CPU manager fills NUMA node 0 first.
 """
 
 from __future__ import annotations
@@ -60,9 +61,10 @@ def landing_mask(
 def _devices(
     wanted: Request, snapshot: Snapshot, *, located: LocatedResources, beside: int
 ) -> Iterator[DeviceBlock]:
-    """Yield the devices that numaplace would choose for a container whose CPUs are on ``beside``.
+    """Yield the devices that numaplace would choose. ``beside`` is the NUMA mask of the container's CPUs.
 
-    A NIC near the GPU matters more than the CPUs, and the CPUs matter more than the strategy.
+    numaplace first tries to keep each NIC near a GPU, and then to keep the devices near the CPUs. Its
+    strategy, such as ``most-allocated``, comes last.
     """
     devices = {
         name: {id_: Device(id_, nodes_of(one.mask)) for id_, one in snapshot.devices(name).items()}

@@ -1,4 +1,4 @@
-"""One pod's admission: the Topology Manager's scopes over the device, CPU and memory managers.
+"""Admits one pod as the kubelet's Topology Manager does, by calling the device, CPU and memory managers.
 
 Reimplements kubelet v1.37.2 ``cm/topologymanager``: ``scope_container.go``, ``scope_pod.go``,
 ``scope_none.go``, ``scope.go`` (``allocateAlignedResources``), and ``cm/admission/errors.go``
@@ -31,11 +31,18 @@ TOPOLOGY_AFFINITY_ERROR = "TopologyAffinityError"
 TOPOLOGY_AFFINITY_MESSAGE = "Resources cannot be allocated with Topology locality"
 UNEXPECTED_ADMISSION_ERROR = "UnexpectedAdmissionError"
 OWN_REASONS = frozenset({"SMTAlignmentError"})
-"""The managers' reasons that appear unchanged in a pod's status. The others are reported as unexpected."""
+"""The managers' error reasons that appear unchanged in a pod's status.
+
+Other reasons are reported as ``UnexpectedAdmissionError``.
+"""
 
 _MANAGER_REASONS = frozenset({TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR, *OWN_REASONS})
 _SHARED_REASONS = frozenset({"OutOfcpu", "OutOfmemory"})
-"""Reasons that both the node-wide check (``node_fit``) and, from 1.38, the CPU and memory managers give."""
+"""Rejection reasons that do not show which check has rejected the pod.
+
+The node-wide check of requests (``node_fit``) gives them. From kubelet 1.38, the CPU and memory managers give
+them too.
+"""
 
 NO_AFFINITY = Hint(None, preferred=False)
 """The hint that managers get under policy ``none``, where the Topology Manager computes no affinity."""
@@ -61,7 +68,7 @@ class HintProvider(Protocol):
 
 
 Merge = Callable[[ProvidersHints], PolicyResult]
-"""A Topology Manager policy on this node, with its options."""
+"""A function that merges the managers' hints, as one Topology Manager policy does on this node."""
 
 
 def merge_of(policy: PolicyName, topology: NumaTopology, options: PolicyOptions) -> Merge | None:
@@ -84,8 +91,8 @@ class Decision:
 class Outcome:
     """The result of a pod's admission, with the kubelet's reason and message if the pod is rejected.
 
-    ``affinities`` holds the hint that each container was allocated with, in order; the containers after a
-    failure are missing. ``error`` comes from the manager that rejected the last of these containers.
+    ``affinities`` holds the hint that each container was allocated with, in the order of admission. If an
+    allocation fails, the failed container is the last entry, and ``error`` is the manager's exception.
     """
 
     admitted: bool

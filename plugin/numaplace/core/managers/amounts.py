@@ -23,5 +23,9 @@ def amounts_of(pod: Pod, container: Container | None) -> dict[ResourceName, int]
 
 
 def is_device(resource: ResourceName) -> bool:
-    """Return whether the name is an extended resource (``domain/name``) or a DRA driver (a domain alone)."""
+    """Return whether the name stands for devices.
+
+    That is true for an extended resource, such as ``nvidia.com/gpu``, and for a DRA driver, such as
+    ``gpu.nvidia.com``.
+    """
     return "/" in resource or "." in resource

@@ -1,4 +1,4 @@
-"""Where the devices of one resource could come from: the device manager's topology hints.
+"""Computes the device manager's topology hints: the sets of NUMA nodes that can provide requested devices.
 
 Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager/topology_hints.go``:
 ``generateDeviceTopologyHints``, ``GetTopologyHints``, ``GetPodTopologyHints``, ``deviceNUMANodes``; scores as
@@ -114,10 +114,12 @@ def device_hints(
     numa_nodes: tuple[int, ...],
     over_all_nodes: bool = False,
 ) -> Sequence[Hint]:
-    """Return a hint for each set of NUMA nodes with devices that can hold the request, smallest sets first.
+    """Return a hint for each set of NUMA nodes that can hold the request, the smallest sets first.
 
-    ``devices`` are all published devices, healthy or not; they determine which size of set is preferred. They
-    are counted per distinct mask, so the work grows with the number of NUMA nodes, not of devices.
+    By default, the sets consist only of NUMA nodes that have devices. ``devices`` are all published devices,
+    healthy or not. A set is preferred if no smaller set has enough of these devices, whether or not they are
+    free. Devices with the same NUMA nodes are counted together, so the work grows with the number of NUMA
+    nodes, and not with the number of devices.
 
     With ``over_all_nodes``, the sets also include NUMA nodes without devices, as in kubelets before 1.36.
     That does not change which sets are preferred.
@@ -163,7 +165,8 @@ def _masks_over(nodes: tuple[int, ...]) -> tuple[int, ...]:
 def _counts(by_mask: Mapping[int, int], masks: Sequence[int]) -> dict[int, int]:
     """Return how many devices are on the NUMA nodes of each mask.
 
-    In ``masks``, each mask must come after the mask that lacks only its lowest node.
+    The count of each mask is computed from that of the same mask without its lowest NUMA node. So that
+    smaller mask must come earlier in ``masks``: for example, ``0b110`` before ``0b111``.
     """
     counts = {0: 0}
     for mask in masks:

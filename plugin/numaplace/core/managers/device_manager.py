@@ -1,4 +1,4 @@
-"""The state of the kubelet's device manager, and its steps for one container.
+"""A port of the kubelet's device manager, which allocates devices to containers and remembers them.
 
 ``DeviceManager`` holds the allocations and runs a container's admission as a generator of calls to the
 plugins. The generator's caller, the *driver*, makes the calls: over gRPC, or directly to ``core.placement``.
@@ -43,7 +43,7 @@ class ContainerRequest:
 
 @dataclass(frozen=True, slots=True)
 class AllocateCall:
-    """The kubelet tells the plugin now which devices the container gets."""
+    """A call of Allocate, in which the kubelet tells the plugin which devices the container gets."""
 
     resource: ResourceName
     ids: tuple[DeviceId, ...]
@@ -53,8 +53,8 @@ Call = PreferredCall | AllocateCall
 Calls = Generator[Call, Sequence[DeviceId] | None, None]
 """A generator of the kubelet's calls to the plugins.
 
-The driver sends the plugin's response back for a ``PreferredCall``, and any value for an ``AllocateCall``. It
-throws a plugin's failure into the generator as ``PeerError``, which the generator raises again.
+For a ``PreferredCall``, the driver sends the plugin's response back. For an ``AllocateCall``, it may send any
+value. If the plugin fails, the driver throws ``PeerError`` into the generator, which raises that error again.
 """
 
 
@@ -97,7 +97,7 @@ class DeviceManager:
         self._in_use.setdefault(resource, set()).update(nodes)
 
     def published(self, resource: ResourceName) -> Mapping[DeviceId, Device] | None:
-        """Return the resource's devices as last published; None if it never was."""
+        """Return the resource's latest device list, or None if no plugin has published the resource."""
         return self._devices.get(resource)
 
     @property
@@ -136,10 +136,13 @@ class DeviceManager:
             self._count_in_use()
 
     def allocate(self, request: ContainerRequest, *, active: Collection[PodUid]) -> Calls:
-        """Run one container's admission. ``active`` are the pods that keep their devices, this one included.
+        """Run one container's admission. Only the ``active`` pods keep their devices.
 
-        A resource that no plugin has registered is skipped, as in the kubelet. Raises ``AllocationError``;
-        the devices of the container's earlier resources then stay allocated until the pod is inactive.
+        ``active`` must include the pod of this request.
+
+        A resource that no plugin has registered is skipped, as in the kubelet. Raises ``AllocationError`` if
+        a resource cannot be allocated. The devices that the container has already got then stay allocated
+        until the pod is inactive.
         """
         if self._reusable_of != request.pod:
             self._reusable, self._reusable_of = {}, request.pod
@@ -200,7 +203,7 @@ class DeviceManager:
         return chosen
 
     def _update_reusable(self, request: ContainerRequest) -> None:
-        """Mark the devices of an init container as reusable, and those of any other container as not."""
+        """Mark the container's devices as reusable if it is an init container, else as not reusable."""
         for resource, nodes in self.held(request.pod, request.name).items():
             reusable = self._reusable.setdefault(resource, set())
             if request.kind is ContainerKind.INIT:

@@ -1,4 +1,4 @@
-"""Which devices of one resource a container gets: the kubelet's steps for one resource of one container.
+"""Chooses a container's devices of one resource, in the same steps as the kubelet.
 
 The steps are a generator, so that a synchronous simulator and an asynchronous emulator drive the same code.
 It yields a ``PreferredCall`` where the kubelet calls GetPreferredAllocation, receives the plugin's response,
@@ -26,7 +26,7 @@ NO_DEVICES: frozenset[DeviceId] = frozenset()
 
 
 def natural_order(ids: Iterable[DeviceId]) -> Sequence[DeviceId]:
-    """Return the ids in natural order: the repeatable ``PickOrder``."""
+    """Sort the ids so that ``vf2`` comes before ``vf10``. This ``PickOrder`` makes results repeatable."""
     return sorted(ids, key=natural_key)
 
 
@@ -78,7 +78,10 @@ class PreferredCall:
 
 @dataclass(frozen=True, slots=True)
 class Alignment:
-    """The free devices by their relation to the mask. Without a hint all are in ``no_affinity``."""
+    """The free devices, split by whether they are on the NUMA nodes of the container's topology hint.
+
+    ``no_affinity`` has the devices without topology. If there is no hint, it has all free devices.
+    """
 
     aligned: frozenset[DeviceId]
     unaligned: frozenset[DeviceId]
@@ -88,7 +91,7 @@ class Alignment:
 def filter_by_affinity(
     available: AbstractSet[DeviceId], devices: Mapping[DeviceId, Device], *, affinity: int | None
 ) -> Alignment:
-    """Split ``available`` by the mask; a device with several nodes is aligned if any of them is in the mask.
+    """Split ``available`` by the NUMA mask ``affinity``. A device with any NUMA node in the mask is aligned.
 
     The NUMA node -1 means that a device has no topology. The mask is ignored unless at least one device of
     the resource has topology. That device need not be free or healthy.
@@ -190,7 +193,7 @@ def devices_to_allocate(
 def _take_available(
     taking: _TakenDevices, available: frozenset[DeviceId], *, request: AllocationRequest, pick: PickOrder
 ) -> Generator[PreferredCall, Sequence[DeviceId] | None, None]:
-    """Take what is still needed from ``available``, which holds enough."""
+    """Take the missing devices from ``available``. The caller has checked that enough are available."""
     split = filter_by_affinity(available, request.devices or {}, affinity=request.affinity)
     offered: frozenset[DeviceId] = split.aligned
     fallbacks: tuple[frozenset[DeviceId], ...] = (split.aligned,)

@@ -1,7 +1,7 @@
 """Combines the resource managers into a model of a kubelet, which admits, rejects and deletes pods.
 
-The managers' policies are pure; this module holds their states. As in a kubelet, only one pod is admitted at
-a time.
+The CPU and memory policies keep no state themselves, so this module holds their states. As in a kubelet, only
+one pod is admitted at a time.
 """
 
 from __future__ import annotations
@@ -74,8 +74,8 @@ class StatefulProvider(Generic[S]):
 class DeviceProvider:
     """The device manager as a ``HintProvider``. ``answer`` stands in for the device plugins.
 
-    The kubelet allocates a container's resources in random order. Here they are sorted by name, in reverse
-    while ``backwards`` is set.
+    The kubelet allocates a container's resources in random order. Here they are sorted by name. If
+    ``backwards`` is set, that order is reversed.
     """
 
     def __init__(
@@ -137,7 +137,7 @@ class TopologyManager:
 
 
 class Kubelet:
-    """The managers of one node. ``cpu`` and ``memory`` are those that the node is configured with.
+    """The managers of one node. ``cpu`` and ``memory`` are its CPU manager and its memory manager.
 
     ``fit`` is the node-wide check of requests, which runs last; without it, every pod fits the node.
     ``hints_over_all_nodes`` selects the device hints of kubelets before 1.36 (see ``device_hints``).

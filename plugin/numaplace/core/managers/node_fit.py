@@ -1,6 +1,7 @@
 """The last check of an admission: whether the requests of all pods together fit the node.
 
-The managers track only the exclusive CPUs and the memory of Guaranteed pods. This check counts all requests.
+The kubelet's CPU and memory managers track only the exclusive CPUs and the memory of Guaranteed pods. This
+check counts the requests of all pods.
 
 Reimplements kubelet v1.37.2 ``lifecycle/predicate.go`` (``Admit``) with the scheduler's ``fitsRequest``
 (``noderesources/fit.go``), and ``nodestatus/setters.go`` (``MachineInfo``) for the allocatable amounts.

@@ -1,4 +1,4 @@
-"""Devices, and the container edits that come with them."""
+"""Devices, and the changes that they make to a container, such as mounts and environment variables."""
 
 from __future__ import annotations
 
@@ -93,15 +93,15 @@ class Device:
     - ``group`` names the hardware that it shares with other devices: the PF of a VF, or the GPU of a
       partition. It is empty if the device shares none.
     - ``pci_path`` is its PCI path, or for a VF that of its PF. It is empty if it is not known.
-    - ``address`` is its own PCI address, if the scan of the host or a DRA driver reports one besides the id.
-    - ``unit`` is set only if the id is invented, because the format of such an id does not show the unit.
+    - ``address`` is its own PCI address. It is set only if the scan of the host or a DRA driver reports the
+      address separately from the id.
+    - ``unit`` says what hardware a container gets with this device, such as a whole card or a time slice. It
+      is normally ``None``, because the format of a real plugin's id shows the unit. It is set for invented
+      ids, as in a simulation.
     - ``hive`` names the XGMI hive of an AMD GPU, in which all GPUs are linked. It is empty if there is none,
       or if it is not known.
     - ``manages_switches`` is true for a device that looks like a NIC, but only connects to the machine's
       NVSwitches.
-
-    ``Unit`` in ``core.model.names`` says what hardware a container gets with one device, such as a whole card
-    or a time slice. An id is *invented* if it does not come from a real plugin, as in a simulation.
     """
 
     id: DeviceId
@@ -141,7 +141,7 @@ class DeviceTable(dict[DeviceId, Device]):
 
     @cached_property
     def by_mask(self) -> Mapping[int, frozenset[DeviceId]]:
-        """The ids by their mask, without NUMA nodes above 63: the kubelet drops those."""
+        """The device ids by NUMA mask. As in the kubelet, a mask omits NUMA node ids above 63."""
         by_nodes: dict[tuple[int, ...], list[DeviceId]] = {}
         for id_, device in self.items():
             by_nodes.setdefault(device.nodes, []).append(id_)
@@ -160,8 +160,8 @@ _NUMBER = re.compile(rf"({_PCI_NAME}|\d+)")
 def natural_key(text: str) -> tuple[tuple[int, int, str], ...]:
     """Return a sort key under which ``vf2`` comes before ``vf10``; ties are broken by the plain text.
 
-    PCI addresses are hexadecimal: ``0000:0f:00.0`` comes after ``0000:07:00.0``, as everywhere else. The keys
-    are cached, because the same ids are sorted for each container.
+    PCI addresses are hexadecimal, so they are compared as text: ``0000:0f:00.0`` comes after
+    ``0000:07:00.0``. The keys are cached, because the same ids are sorted for each container.
     """
     parts = (
         # Compare numbers by length and then as text, because int() rejects thousands of digits.

@@ -1,8 +1,9 @@
-"""Hugepages that only some NUMA nodes have, of which ``doctor`` and ``simulate`` warn.
+"""Finds sizes of hugepages that only some NUMA nodes have. ``doctor`` and ``simulate`` warn about them.
 
 Without numaplace, the kubelet fills the lowest NUMA node first, so users may not notice that another NUMA
-node has no hugepages. numaplace's strategy also places pods on that other NUMA node, because only a memory
-manager considers hugepages. DPDK then fails to allocate its memory on the NUMA node of its VF.
+node has no hugepages. numaplace's placement strategy, such as ``least-allocated``, also places pods on that
+other NUMA node. It ignores hugepages unless a memory manager assigns them. A DPDK application then fails to
+allocate its memory on the NUMA node of its VF.
 """
 
 from __future__ import annotations
@@ -35,7 +36,11 @@ class MissingHugepages:
         return f"such pages are only on NUMA {numbers(self.having)}, and memory is not pinned"
 
     def advice(self, *, kubelet_aligns: bool, nri_exclusive: bool) -> str:
-        """Return the remedies. Pinned memory attracts CPUs and devices only if they are aligned with it."""
+        """Return the remedies.
+
+        Pinning the memory helps only if CPUs and devices are then aligned with that memory. So it is
+        suggested only if the kubelet aligns them, or if numaplace does so in ``nri.mode: exclusive``.
+        """
         add = f"allocate {self.resource} on NUMA {numbers(self.lacking)} too, and restart the kubelet"
         if kubelet_aligns:
             return (

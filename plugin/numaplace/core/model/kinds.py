@@ -1,8 +1,8 @@
-"""The one rule that guesses a resource's kind (GPU, NIC or other) from its name.
+"""Guesses a resource's kind (GPU, NIC or other) from its name. All such guesses use these patterns.
 
-A pod's node affinity is computed from resource names alone. On a node, ``core.model.located`` uses this rule
-only if nothing else shows the kind, and marks the result as a guess. The chart's admission policy gets these
-patterns, so they must be valid in CEL.
+When numaplace adds a node affinity to a pod, only the names of the pod's resources are known. On a node,
+``core.model.located`` uses the name only if nothing else shows the kind, and marks the result as a guess. The
+chart's admission policy gets these patterns, so they must be valid in CEL.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _NETWORKS = "nic|mlnx|netdevice|e?rdma|hca|efa|roce|infiniband|rail"
 
 
 def name_rules() -> tuple[tuple[str, DeviceKind], ...]:
-    """Return the patterns with their kinds. The first that occurs in a name decides."""
+    """Return the patterns with their kinds. The first pattern that matches a name decides."""
     gpus = "|".join((f"{_WORD_START}([pv]?gpu|mig|tpu)([^a-z0-9]|$)", *gpu_name_patterns()))
     return (
         # Networks are often named after the GPUs that use them, as in mellanox.com/gpu_rdma.

@@ -1,8 +1,8 @@
-"""The columns of the table of vendors (``core.model.vendors``).
+"""The types that describe a vendor's device plugin. ``core.model.vendors`` lists the known plugins.
 
 numaplace gets the kubelet's calls for a vendor's plugin in one of two ways (``daemon.features.relay``). A
-*redirected* plugin registers with numaplace's *relay* instead of the kubelet. To *attach* is to register as a
-newer endpoint of a resource that the plugin already serves.
+*redirected* plugin registers with numaplace's *relay* instead of the kubelet. Or numaplace *attaches* to the
+plugin: it registers with the kubelet as a newer endpoint of a resource that the plugin already serves.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from numaplace.core.model.pci import DeviceKind
 
 
 class Choice(StrEnum):
-    """How a plugin responds to GetPreferredAllocation. ``simulate.plugins`` has the models."""
+    """How a plugin responds to GetPreferredAllocation. ``simulate.plugins`` imitates each behavior."""
 
     NONE = "none"
     """It has no preference, so the kubelet chooses at random."""
@@ -25,7 +25,7 @@ class Choice(StrEnum):
     ADDRESSES = "addresses"
     """It takes the GPUs that are nearest to each other. Ties go to the lowest PCI addresses."""
     CARDS = "cards"
-    """Its devices are shares of cards, and it takes the first available ones that are on different cards."""
+    """Its devices are parts of cards, such as time slices. It takes the first available part of each card."""
     OWN = "own"
     """It follows its own settings or scheduler."""
 
@@ -71,18 +71,19 @@ class KnownPlugin(NamedTuple):
     """One vendor's device plugin."""
 
     title: str
-    """Its name within a sentence."""
+    """The plugin's name for use in a sentence, such as "the NVIDIA device plugin"."""
     maker: str
-    """Its name within a list of vendors."""
+    """The short name for use in a list of vendors, such as "NVIDIA"."""
     resources: str
     """The pattern of the resource names that it can serve.
 
-    Other vendors' plugins are built on the same libraries, so a socket's name alone does not identify it.
+    A socket's name alone does not identify the plugin, because several vendors build on the same library.
     """
     socket: str = ""
     """The pattern of its socket's name for the resource ``{prefix}/{name}``.
 
-    If the chart's ``goal`` is set, numaplace attaches to each plugin that has such a pattern.
+    If the Helm chart's value ``goal`` (such as ``pack``) is set, numaplace attaches to each plugin that has
+    such a pattern.
     """
     kind: DeviceKind = DeviceKind.OTHER
     """The kind of all its devices; ``OTHER`` if the kind must be read from each device's PCI class."""
@@ -91,12 +92,12 @@ class KnownPlugin(NamedTuple):
     gpu_names: str = ""
     """A regular expression, also valid in CEL, for further names that probably stand for its GPUs."""
     tickets: str = ""
-    """The pattern of its resources in which any one device gives access to all cards (``Unit.TICKET``)."""
+    """The name pattern of resources whose devices each give access to all cards (``Unit.TICKET``)."""
     ids: tuple[IdFormat, ...] = ()
     has_iommu_group_ids: bool = False
     choice: Choice = Choice.NONE
     pci_vendor: str = ""
-    """The PCI vendor of the cards that it usually serves, for machines that are read from a file."""
+    """The PCI vendor id of the cards that it usually serves. It is used if a machine is read from a file."""
     can_be_handed_back: bool = False
     """Whether numaplace can safely return the resource to this plugin after attaching (``core.attaching``).
 

@@ -1,4 +1,4 @@
-"""The groups of GPUs that communicate faster among themselves than their NUMA nodes explain.
+"""Groups of GPUs with fast links between them, beyond being on the same NUMA node.
 
 A *group* is a set of GPUs that share an NVLink bridge, an XGMI hive, a PCIe switch, a root port or a host
 bridge. Groups nest, so they form *tiers*, from the narrowest to the widest. Every GPU appears exactly once in
@@ -31,7 +31,7 @@ class Links:
     cross_numa_nodes: bool = False
 
     def limit(self, free: Ids) -> int:
-        """Return the largest request that gets as good links from ``free`` as on an idle machine.
+        """Return the most GPUs that a pod can get from ``free`` with links as good as on an idle machine.
 
         Take tier 0 of the module's example. If ``a c e`` are free, the limit is 1, because no two of them are
         a pair. If ``a b c e`` are free, the limit is 3, because a request for four GPUs would not get two
@@ -83,8 +83,8 @@ def links_of(groups: Iterable[Ids], *, numa_nodes: Collection[Ids]) -> Links:
 def _tiers(smallest_first: Sequence[Ids]) -> Iterator[list[Ids]]:
     """Yield the tiers, from the narrowest to the widest.
 
-    A tier consists of the narrowest groups that do not overlap. To find the next tier, those of its groups
-    that lie within a wider group are dropped.
+    A tier consists of the narrowest groups that do not overlap. The next tier is found in the same way, after
+    dropping each group of this tier that lies within a wider group.
     """
     tier: list[Ids] = []
     for group in smallest_first:
@@ -98,9 +98,10 @@ def _tiers(smallest_first: Sequence[Ids]) -> Iterator[list[Ids]]:
 def _limit(tier: Tier, free: Ids) -> int:
     """Return ``Links.limit`` for one tier.
 
-    The groups are sorted by their number of free GPUs, in descending order, and compared one by one with the
-    sorted groups of an idle machine. The free GPUs are added up until a group has fewer than its idle
-    counterpart. That group is the last one that is added.
+    The groups are sorted by their number of free GPUs, in descending order. They are compared one by one with
+    the sorted groups of an idle machine. The result is the sum of the free GPUs, up to and including the
+    first group that has fewer free GPUs than its idle counterpart. For example, the free counts 2, 1, 1 and
+    the sizes 2, 2, 2 give 2 + 1 = 3.
     """
     now = sorted((len(group & free) for group in tier), reverse=True)
     idle = sorted(map(len, tier), reverse=True)

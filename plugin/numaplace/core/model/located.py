@@ -1,8 +1,8 @@
 """Classifies each resource: its kind, its plugin, and the positions, cards and links of its devices.
 
-``locate`` computes the classification when a resource's devices change. Placement, steering
-(``core.steering``), Node labels, containers' environment variables, ``doctor`` and the simulator all read the
-result, and have no rules of their own about names or ids.
+``locate`` computes the classification when a resource's devices change. All other code reads the result, and
+has no rules of its own about names or ids. That includes placement, Node labels, containers' environment
+variables, ``doctor`` and the simulator.
 
 For example, ``example.com/gpu_net`` registers with PCI addresses as ids. At first only the resource's name is
 known, so its devices are guessed to be GPUs. Milliseconds later, the daemon has read their PCI class
@@ -45,11 +45,15 @@ Placed = tuple[DeviceId, Site]
 Kinds = Mapping[ResourceName, DeviceKind]
 
 _USUAL_CARDS = 8
-"""An unknown plugin with at most this many numbered devices may serve accelerators, not shared RDMA."""
+"""The most accelerator cards that a machine usually has.
+
+The RDMA shared plugin uses the ids 0, 1, 2 and so on. Up to this many such ids could also be another plugin's
+accelerators, so they are not enough to identify the RDMA shared plugin.
+"""
 
 
 class Port(NamedTuple):
-    """Devices that share a link: the VFs of a PF, or the shares of a GPU. ``mask`` has its NUMA nodes."""
+    """Devices that share a link: the VFs of a PF, or the shares of a GPU. ``mask`` has their NUMA nodes."""
 
     site: Site
     name: str
@@ -86,7 +90,7 @@ class Located:
     hives: tuple[Ids, ...] = ()
     """The devices of each XGMI hive. Empty unless the hive of every device is known."""
     switch_ports: Ids = NO_IDS
-    """Devices that manage NVSwitches. They reach no network, so they are in no port and form no pairs."""
+    """Devices that manage NVSwitches. They reach no network, so they are left out of ``ports``."""
 
     @property
     def known_kind(self) -> DeviceKind:
@@ -151,7 +155,7 @@ class Located:
         return {site: frozenset(ids) for site, ids in found.items()}
 
     def by_port(self, ids: Ids) -> dict[Port, Ids]:
-        """Return the ids by port. Devices that are not located yet share a port without a position."""
+        """Group the ids by port. Ids that are not in ``ports`` yet are put under a placeholder port."""
         if not ids:
             return {}
         found = {
@@ -204,8 +208,8 @@ def locate(
 def relocate(resource: ResourceName, devices: Collection[Device], *, before: Located) -> Located:
     """Classify a changed list of devices, and keep the details that were read from the host ``before``.
 
-    A vendor plugin reports no PCI paths. Its list changes with each health event, and is empty while it
-    restarts.
+    A vendor plugin reports no PCI paths, so they would be lost with each new list. The plugin sends a new
+    list at each health event, and the list is empty while the plugin restarts.
     """
     if not any(device.pci_path or device.kind is not DeviceKind.OTHER for device in devices):
         in_ports = (device for device in devices if device.id not in before.switch_ports)
@@ -271,7 +275,7 @@ def _are_bare_numbers(devices: Sequence[Device]) -> bool:
 
 
 def packable_gpus(located: LocatedResources) -> list[ResourceName]:
-    """Return the resources with several unshared GPUs. Packing helps them even on one NUMA node."""
+    """Return the resources with several unshared GPUs. Packing is useful for these even on one NUMA node."""
     return [
         name
         for name, located_resource in located.items()

@@ -62,9 +62,9 @@ def is_narrower(a: int, b: int) -> bool:
 def masks_by_width(nodes: Iterable[int], *, smallest: int = 1) -> Iterator[int]:
     """Yield every mask over ``nodes`` of at least ``smallest`` bits, narrow first (bitmask.IterateBitMasks).
 
-    The number of masks doubles with each node. So this is meant for the ports of the kubelet's managers,
-    which enumerate them as the kubelet does, and must not be used while the kubelet waits for a response.
-    Raises ``InputError`` for more than ``MAX_ENUMERATED_NODES`` nodes.
+    The number of masks doubles with each node. So this function is only for the code that reimplements the
+    kubelet's managers (``core.managers``). Do not call it while the kubelet waits for a response. Raises
+    ``InputError`` for more than ``MAX_ENUMERATED_NODES`` nodes.
     """
     ids = sorted(nodes)
     if len(ids) > MAX_ENUMERATED_NODES:

@@ -1,4 +1,4 @@
-"""Identifiers and the closed sets of names that users write."""
+"""Types for resource names and device ids, and enumerations of the values that users write in settings."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ NO_IDS: Ids = frozenset()
 IdsByResource = Mapping[ResourceName, Ids]
 
 PodKey = tuple[str, str]
-"""(namespace, name): PodResources carries no UID."""
+"""A pod's namespace and name. They identify the pod, because the PodResources API reports no UID."""
 
 CPU = ResourceName("cpu")
 MEMORY = ResourceName("memory")
 MARKER = ResourceName("numaplace.io/numa")
 """The *marker*: a resource whose devices give a container nothing, but contribute a topology hint.
 
-A webhook announces each pod to the node's daemon before the pod is bound (``core.steering``). Until that pod
-is admitted, numaplace publishes the markers on the NUMA nodes that it has chosen, so that the kubelet aligns
-the container with those NUMA nodes.
+A webhook announces each pod to the node's daemon before the pod is bound (``core.steering``). The daemon
+chooses NUMA nodes for the pod. Until the pod is admitted, the daemon publishes the marker devices on those
+NUMA nodes only. The kubelet therefore aligns a container that requests a marker with those NUMA nodes.
 """
 
 HUGEPAGES_PREFIX = "hugepages-"
@@ -68,7 +68,7 @@ class Strategy(StrEnum):
 
 
 GOALS = {"pack": Strategy.MOST_ALLOCATED, "spread": Strategy.LEAST_ALLOCATED}
-"""The chart's goals, which are also other names of these strategies."""
+"""The strategy for each value of the Helm chart's ``goal``. The values also serve as strategy names."""
 
 
 class Chooser(StrEnum):
@@ -84,7 +84,7 @@ class Unit(StrEnum):
     WHOLE = "whole"
     """A card or a VF."""
     INSTANCE = "instance"
-    """A part of a card that its neighbours cannot slow down, and that has no links: a MIG instance."""
+    """A MIG instance: an isolated part of a card, without direct links to other GPUs."""
     PARTITION = "partition"
     """A share of a card that programs see as a GPU of its own: a vGPU, or one of AMD's partitions."""
     TIME_SLICE = "time-slice"

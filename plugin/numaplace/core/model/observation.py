@@ -9,7 +9,9 @@ from numaplace.core.model.podresources import Allocatable, PodUse
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """One PodResources List. ``taken_at_seconds`` is when it was requested, on the poller's monotonic clock.
+    """The response to one List call of the PodResources API.
+
+    ``taken_at_seconds`` is the time at which the call was made, on a monotonic clock.
 
     ``allocatable`` comes from GetAllocatableResources, which is called less often. It is empty if the kubelet
     has not responded to that call yet.

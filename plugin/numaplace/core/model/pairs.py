@@ -1,4 +1,4 @@
-"""Which resources form pairs, so that a container's devices of both are to be close to each other."""
+"""Defines *pairs* of resources, such as GPUs and NICs, whose devices should be near each other."""
 
 from __future__ import annotations
 
@@ -14,7 +14,11 @@ _PARTNER = {DeviceKind.GPU: DeviceKind.NIC, DeviceKind.NIC: DeviceKind.GPU}
 
 @dataclass(frozen=True, slots=True)
 class StatedPair:
-    """Two resources that the configuration pairs. If ``required``, closeness outranks the strategy."""
+    """A pair of resources from the configuration.
+
+    If ``required`` is true, keeping their devices close matters more than the placement strategy, such as
+    ``most-allocated``.
+    """
 
     resources: tuple[ResourceName, ResourceName]
     required: bool = False
@@ -52,7 +56,7 @@ class Closeness:
         return found
 
     def leads(self, one: ResourceName, other: ResourceName, kinds: Mapping[ResourceName, DeviceKind]) -> bool:
-        """Return whether ``one`` leads its pair with ``other``, so that the devices of ``other`` follow it.
+        """Return whether ``one`` *leads*: its devices are chosen first, and those of ``other`` near them.
 
         A GPU resource leads. If both or neither are GPUs, the resource that the stated pair lists first
         leads.

@@ -17,8 +17,8 @@ The path is empty if it is not known.
 Site = tuple[str, str, str, str, str]
 """A device's position in the PCI tree, from the innermost part to the outermost.
 
-The parts name its card, its PCIe switch, its root port, its host bridge and its NUMA nodes. Two devices share
-a part if they have the same name for it. A part is empty if it is unknown or does not exist.
+The parts name the device's card, PCIe switch, root port, host bridge and NUMA nodes. For example, two devices
+are below the same switch if their second parts are equal. A part is empty if it is unknown or does not exist.
 """
 
 NOWHERE: Site = ("", "", "", "", "")
@@ -38,9 +38,9 @@ class DeviceKind(StrEnum):
 class Level(IntEnum):
     """The distance between two devices, nearest first, in the levels of ``nvidia-smi topo -m`` and NCCL.
 
-    ``CARD`` is between functions of one card. The other levels name the nearest common ancestor: ``PIX`` a
-    PCIe switch, ``PXB`` a root port with several switches, ``PHB`` a host bridge, ``NODE`` a NUMA node, and
-    ``SYS`` none of these.
+    ``CARD`` is the distance between two PCI functions of one card. The other levels name the nearest common
+    ancestor: ``PIX`` a PCIe switch, ``PXB`` a root port with several switches, ``PHB`` a host bridge,
+    ``NODE`` a NUMA node, and ``SYS`` none of these.
     """
 
     CARD = 0
@@ -66,8 +66,8 @@ def site_of(path: PciPath, mask: int) -> Site:
 
     A PCIe switch appears in a path as two bridges: its upstream port, and one of its downstream ports. The
     switch is identified by the upstream port, which is two bridges above the device. If there is only one
-    bridge between a device and the host bridge, that bridge counts as its switch. A card on the bus of the
-    host bridge itself shares no switch or root port with another card.
+    bridge between a device and the host bridge, that bridge counts as its switch. A card that is connected
+    directly to the host bridge shares no switch or root port with another card.
     """
     nodes = f"{_NUMA}{mask:x}" if mask else ""
     if not path:

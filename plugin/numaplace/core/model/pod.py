@@ -87,15 +87,18 @@ class Pod:
 
     - ``pod_level`` says that the pod has pod-level resources, and ``pod_requests`` are their requests.
     - ``overhead`` is the pod overhead of its RuntimeClass.
-    - ``annotations`` are those of numaplace only.
+    - ``annotations`` has only numaplace's own annotations.
     - ``created_seconds`` is Unix time, or 0 if it is not known.
     - ``privileged`` names the privileged containers.
     - ``qos`` is computed once from the containers' CPU and memory, because the managers read it for each
       container. It ignores pod-level resources.
 
-    Three fields are known only for pods that come from the API server. ``is_replica`` says that the pod is a
-    replica of a service, ``is_packed`` that a label gives it the node affinity ``pack``
-    (``core.scheduling.choice``), and ``batch_scheduler`` is its ``BatchScheduler``, if any.
+    Three fields are known only for pods that come from the API server:
+
+    - ``is_replica`` says that the pod is a replica of a long-running service.
+    - ``is_packed`` says that the pod's labels select or record the node affinity ``pack``
+      (``core.scheduling.choice``).
+    - ``batch_scheduler`` names the pod's batch scheduler, if it has one (``core.scheduling.batch``).
     """
 
     uid: PodUid
@@ -145,8 +148,8 @@ class Pod:
     def _peak(self, amounts: Callable[[Container], Amounts]) -> dict[ResourceName, int]:
         """Return the most of each resource that the containers need at a time.
 
-        That is the sum over app containers and sidecars, or, if it is larger, the amount of an init container
-        plus that of the sidecars before it.
+        The sidecars and app containers run together, and each init container runs together with the sidecars
+        before it. The result is the largest total of any of these phases.
         """
         running: dict[ResourceName, int] = {}
         init_peak: dict[ResourceName, int] = {}
@@ -189,9 +192,9 @@ def container_of(
 def as_allocated(pod: Pod, containers: Mapping[str, Amounts], of_pod: Amounts) -> Pod:
     """Return the pod with the CPU and memory that the kubelet has allocated to it.
 
-    These differ from the spec during an in-place resize. Both arguments come from ``allocatedResources`` in
-    the pod's status. ``containers`` has the amounts of each container, and ``of_pod`` has those of the whole
-    pod, including its overhead.
+    The allocated amounts differ from the spec during an in-place resize. ``containers`` and ``of_pod`` come
+    from ``allocatedResources`` in the pod's status. ``containers`` has the amounts of each container, and
+    ``of_pod`` has those of the whole pod, including its overhead.
 
     Each limit changes by as much as its request, because a resize keeps the QoS class
     (``UpdatePodFromAllocation``).
@@ -241,7 +244,7 @@ def claim_refs(
         users.setdefault(ref.claim, []).append(ref)
     for entry, claim in declared:
         name = claim or generated.get(entry, "")
-        # A status entry without a name means that the pod needs no claim for it.
+        # If the status lists the entry without a claim name, the pod needs no claim for that entry.
         if name is not None:
             refs += [ClaimRef(name, ref.request, ref.container) for ref in users.pop(entry, [ClaimRef()])]
     return tuple(refs) if len(refs) <= MAX_CLAIM_REFS else (ClaimRef(),)

@@ -15,19 +15,22 @@ MAX_AMOUNTS = 4096
 MAX_RESOURCE_NAMES_BYTES = 8 * 1024
 """The limit on the total size of a pod's distinct resource names.
 
-It allows about 100 names. The limit exists because each name slows decisions down.
+It allows about 100 names. The limit exists because each name slows down the choice of devices.
 """
 
 LARGE_POD_BYTES = 32 * 1024
 BUDGET_BYTES = 12 * 1024 * 1024
-"""Large pods and ordinary pods each have this budget, so a few large pods cannot displace the others."""
+"""The memory for pod specs. It is granted twice: to pods above ``LARGE_POD_BYTES``, and to the other pods.
+
+So a few large pods cannot displace the ordinary pods.
+"""
 
 # The memory that CPython needs for each of these objects, rounded up.
 _POD_BYTES, _CONTAINER_BYTES, _ENTRY_BYTES, _NAME_BYTES = 1024, 640, 128, 64
 
 
 def is_oversized(pod: Pod) -> bool:
-    """Return whether the spec would cost each decision too much time."""
+    """Return whether the spec is so large that choosing devices for the pod would take too long."""
     return (
         len(pod.in_order) > MAX_CONTAINERS
         or sum(map(len, _amounts(pod))) > MAX_AMOUNTS
@@ -58,7 +61,7 @@ def _amounts(pod: Pod) -> Iterator[Amounts]:
 
 @dataclass(slots=True)
 class SpecBudget:
-    """The bytes taken by the specs of one source."""
+    """Counts the bytes of a collection of pod specs, such as one list of pods, against ``BUDGET_BYTES``."""
 
     _taken: dict[bool, int] = field(default_factory=lambda: {False: 0, True: 0})
 

@@ -11,7 +11,7 @@ from numaplace.core.model.names import CPU, DeviceId, PodKey, ResourceName
 
 @dataclass(frozen=True, slots=True)
 class DeviceBlock:
-    """Devices of one resource. ``nodes`` are their NUMA nodes; empty for none, and for a reported -1."""
+    """Devices of one resource, and their NUMA nodes. ``nodes`` is empty if the kubelet reports none or -1."""
 
     resource: ResourceName
     ids: tuple[DeviceId, ...]
@@ -43,7 +43,10 @@ class MemoryBlock:
 
 @dataclass(frozen=True, slots=True)
 class ContainerUse:
-    """The resources of one container. ``cpus`` are exclusive CPUs; ``claims`` are DRA claims (not scored)."""
+    """The resources of one container. ``cpus`` are its exclusive CPUs.
+
+    ``claims`` are its DRA claims. They do not count in the scores of NUMA nodes.
+    """
 
     name: str
     devices: tuple[DeviceBlock, ...] = ()
@@ -54,7 +57,11 @@ class ContainerUse:
 
 @dataclass(frozen=True, slots=True)
 class PodUse:
-    """The resources of one pod. Pod-level ``cpus`` and ``memory`` include those of its containers (1.37)."""
+    """The resources of one pod.
+
+    ``cpus`` and ``memory`` are pod-level resources (kubelet 1.37). They include the CPUs and memory of the
+    pod's containers.
+    """
 
     namespace: str
     name: str
@@ -78,9 +85,10 @@ class PodUse:
 class Allocatable:
     """The response of GetAllocatableResources: all allocatable resources, whether they are free or in use.
 
-    Reserved CPUs and unhealthy devices are not included. ``markers`` holds the blocks of a single device of
-    the marker resource (see ``names.MARKER``). They serve only to tell which of that resource's device lists
-    the kubelet currently uses.
+    Reserved CPUs and unhealthy devices are not included. The blocks of numaplace's placeholder resource
+    (``names.MARKER``) are not in ``devices``. All devices of that resource have the same NUMA nodes, so
+    ``markers`` keeps the blocks of only one device. They show whether the kubelet has applied the resource's
+    latest device list.
     """
 
     devices: tuple[DeviceBlock, ...] = ()

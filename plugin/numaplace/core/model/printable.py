@@ -1,4 +1,4 @@
-"""Text from tenants and vendors' plugins, made printable."""
+"""Escapes unprintable characters in text that comes from tenants or from vendors' device plugins."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ def escaped(text: str) -> str:
 
 
 def printable_id(device: str) -> str:
-    """Return a short, printable form of a device id. A changed id ends in a checksum, to stay unique."""
+    """Return a short, printable form of a device id. An escaped or shortened id ends in a checksum.
+
+    The checksum keeps different ids distinct.
+    """
     if device.isprintable() and len(device) <= MAX_DEVICE_ID_LENGTH:
         return device
     checksum = f"~{zlib.crc32(ascii(device).encode()):08x}"

@@ -54,5 +54,5 @@ def binary_text(amount: int) -> str:
 
 
 def quantity_text(name: ResourceName, amount: int) -> str:
-    """Return an amount as in a pod's spec: memory as ``binary_text``, else the number."""
+    """Format an amount as in a pod's spec: memory with a binary unit, and anything else as a number."""
     return binary_text(amount) if is_memory(name) else str(amount)

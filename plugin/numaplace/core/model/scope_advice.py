@@ -6,9 +6,9 @@ POD_SCOPE_ADVICE = (
 )
 """The steps must be done in this order.
 
-A restarted kubelet admits its running pods again. Under the new scope, it rejects pods whose containers are
-on different NUMA nodes. With that scope, ``single-numa-node`` never admits a pod that is larger than a NUMA
-node.
+A restarted kubelet admits its running pods again. Under the scope ``pod``, it rejects pods whose containers
+are on different NUMA nodes, so the node must be drained first. The check comes before that, because
+``single-numa-node`` with the scope ``pod`` never admits a pod that is larger than a NUMA node.
 """
 
 NRI_POD_SCOPE_ADVICE = (

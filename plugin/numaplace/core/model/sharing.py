@@ -1,13 +1,14 @@
-"""Tells whole devices from shares of a card.
+"""Determines whether a resource's devices are whole cards or shares of cards.
 
 A *share* is a device that stands for a part of a card, such as a time slice. Packing whole GPUs keeps other
 NUMA nodes free, but packing shares would crowd one card while others are idle. The kubelet lists whole
 devices and shares in the same way, so numaplace uses the following evidence, in this order:
 
 1. The format of the ids: ``GPU-7d1e::0`` and ``GPU-7d1e::1`` are time slices of the card ``GPU-7d1e``.
-2. The PCI functions: vGPUs have unrelated UUIDs, but several of them lead to one GPU.
-3. A pattern in the ids: ``fpga0-1`` and ``fpga0-2`` on one NUMA node may be shares. That guess names no card,
-   and only keeps numaplace from relying on whole devices.
+2. The PCI functions: vGPUs have unrelated UUIDs, but several of them belong to the same PCI function.
+3. A pattern in the ids: ``fpga0-1`` and ``fpga0-2`` on one NUMA node may be shares. This is only a guess, and
+   does not show which card they belong to. numaplace then treats the devices neither as whole cards nor as
+   shares (``Unit.UNKNOWN``).
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ _NUMBERED = re.compile(r"(.*[^\W_])[^a-zA-Z0-9.]+[a-z]*\d{1,6}")
 
 @dataclass(frozen=True)
 class Sharing:
-    """How the ids of one resource relate to cards. ``card`` has each share's card, where that is known."""
+    """How the ids of one resource relate to cards. ``card`` maps each share to its card, if that is known."""
 
     unit: Unit = Unit.WHOLE
     card: Mapping[DeviceId, str] = field(default_factory=dict)
@@ -79,8 +80,8 @@ def stated_sharing(
 ) -> Sharing:
     """Return the sharing of devices whose ``unit`` the caller already knows, so that ids are not examined.
 
-    For example, a daemon's ``/state`` gives the unit, but not the devices' real ids. Shares without a known
-    PCI function count as one card per NUMA node.
+    For example, the endpoint ``/state`` of numaplace's daemon gives the unit, but not the devices' real ids.
+    Shares without a known PCI function count as one card per NUMA node.
     """
     if unit not in _SHARES:
         formats = [one for one in plugin.ids if one.unit is unit] if plugin else []

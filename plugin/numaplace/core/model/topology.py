@@ -17,8 +17,8 @@ REMOTE_DISTANCE = 20
 class NumaTopology:
     """NUMA node ids (ascending, possibly sparse), their CPUs and their distances.
 
-    ``distances[a][b]`` is the firmware's relative distance (10 = local). A missing entry reads as
-    10 on the diagonal and 20 elsewhere.
+    ``distances[a][b]`` is the firmware's relative distance (10 = local). If an entry is missing, the distance
+    is 10 from a NUMA node to itself, and 20 to any other NUMA node.
     """
 
     nodes: tuple[int, ...]
@@ -35,10 +35,12 @@ class NumaTopology:
 
     @cached_property
     def neighborhoods(self) -> Mapping[int, tuple[str, ...]]:
-        """Name the nested groups around each NUMA node, such as its socket; the widest first.
+        """The names of the groups that contain each NUMA node, such as its socket, the widest group first.
 
-        Each distance of the machine forms groups: two NUMA nodes are in one group if a chain of NUMA nodes
-        connects them in which no step is longer than that distance.
+        Each distinct distance in the table defines one level of groups. At that level, NUMA nodes that are at
+        most this far apart are in the same group, and groups that overlap are merged. For example, nodes 0
+        and 1 are 12 apart, as are nodes 2 and 3, and all other pairs are 32 apart. The groups are then {0, 1}
+        and {2, 3}. A group of all NUMA nodes is omitted.
         """
         pairs = sorted((self.distance(a, b), a, b) for a in self.nodes for b in self.nodes if a < b)
         group = {node: node for node in self.nodes}

@@ -1,7 +1,7 @@
 """The table of vendors: everything that numaplace knows about other device plugins, one row for each.
 
-The device plugin API does not tell what a resource is, or which socket serves it. ``core.model.located``
-classifies each resource with these rows. ``make schema`` copies them into the chart.
+The device plugin API does not say what kind of device a resource has, or which socket serves the resource.
+``core.model.located`` classifies each resource with these rows. ``make schema`` copies them into the chart.
 ``core.model.known_plugin`` describes the columns, and what it means to *attach* to a plugin or to *redirect*
 it.
 """
@@ -21,8 +21,9 @@ from numaplace.core.model.pci import DeviceKind
 # checks the ids.
 SHARED_RDMA = KnownPlugin("the RDMA shared device plugin", "Mellanox", "*", kind=DeviceKind.NIC)
 
-# Before you give a row a socket, check in the plugin's source that Allocate uses the requested ids whichever
-# connection they come from, and that another plugin's new socket does not restart it.
+# numaplace attaches to each plugin whose row has a ``socket``. Before you add that field, check two things in
+# the plugin's source. Allocate must use the requested ids, whichever connection the call comes from. The
+# plugin must not restart when another plugin creates a socket.
 KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
     # k8s-device-plugin, ``getPluginSocketPath``. It lists UUIDs under every deviceIDStrategy.
     KnownPlugin(
@@ -32,12 +33,13 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
         socket="nvidia-{name}.sock",
         kind=DeviceKind.GPU,
         own_resources=("nvidia.com/gpu", "nvidia.com/gpu.shared", "nvidia.com/mig-*"),
-        # Models and chips, such as A100, GRID_T4-2Q or TU104GL_Tesla_T4. Pools of VFs have this prefix too.
+        # Models and chips, such as A100, GRID_T4-2Q or TU104GL_Tesla_T4. The prefix nvidia.com alone is not
+        # enough, because pools of NIC VFs use it too.
         gpu_names="^nvidia[.]com/(nvidia|grid|tesla|quadro|rtx|[lt]4|a2|([abhlpv]|g[abhpv]|ad|tu)[0-9]{2})",
         ids=(
             IdFormat(r"(.+)::\d+", Unit.TIME_SLICE),
             IdFormat(r"MIG-.+", Unit.INSTANCE),
-            # An id that ends in a second, short number is a share of HAMi, which the next row describes.
+            # Exclude ids such as GPU-<uuid>-3. They are HAMi's shares of a GPU, which the next row describes.
             IdFormat(r"GPU-(?!.+-\d{1,6}$).+", Unit.WHOLE, may_have_bridges=True),
         ),
         choice=Choice.LINKS,
@@ -66,7 +68,8 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
         ids=(IdFormat(r"(GPU-.+?)(?:-_)?-\d{1,6}", Unit.BOOKED),),
         choice=Choice.OWN,
     ),
-    # container-engine-accelerators, cmd/nvidia_gpu: the socket's number is the time of its start.
+    # container-engine-accelerators, cmd/nvidia_gpu: the number in the socket's name is the plugin's start
+    # time.
     KnownPlugin(
         "GKE's GPU device plugin",
         "GKE",
@@ -111,7 +114,7 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
         tickets="gpu.intel.com/*monitoring",
         ids=(
             IdFormat(r"(card\d{1,4})-\d+", Unit.TIME_SLICE, sysfs_class="drm"),
-            # Its sibling plugins: NPUs, and the work queues of DSA and IAA.
+            # The ids of Intel's other plugins: NPUs, and the work queues of DSA and IAA.
             IdFormat(r"(accel\d+|wq-\w+-shared-wq\d+\.\d+)-\d+", Unit.TIME_SLICE),
         ),
         choice=Choice.CARDS,
@@ -159,8 +162,9 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
         socket="kubevirt-{prefix}-{name}.sock",
         has_iommu_group_ids=True,
     ),
-    # kubevirt-gpu-device-plugin, ``NewGenericDevicePlugin``; virt-handler, ``NewMediatedDevicePlugin``. The
-    # sockets of kvm, tun and vhost-net have such names too, but their devices leave nothing to choose.
+    # kubevirt-gpu-device-plugin, ``NewGenericDevicePlugin``; virt-handler, ``NewMediatedDevicePlugin``.
+    # KubeVirt names its sockets for kvm, tun and vhost-net in the same way. Those resources are left out,
+    # because it does not matter which of their devices a pod gets.
     KnownPlugin(
         "a GPU device plugin for KubeVirt",
         "KubeVirt",
@@ -260,7 +264,7 @@ def own_plugin_at(socket: str, resource: ResourceName) -> KnownPlugin | None:
 
 
 def can_be_handed_back(socket: str, resource: ResourceName) -> bool:
-    """Return whether the socket has the name of a vendor's own plugin with ``can_be_handed_back``."""
+    """Return whether the socket's name identifies a plugin whose row sets ``can_be_handed_back``."""
     plugin = own_plugin_at(socket, resource)
     return plugin is not None and plugin.can_be_handed_back
 

@@ -1,11 +1,11 @@
 """The fixed inputs of CPU and memory allocation: hardware, reservations and settings.
 
 The CPU and memory managers are ports of the kubelet's (``core.managers.cpu``, ``core.managers.memory``), with
-the same option names. They differ from the kubelet's in three ways:
+the same option names. They differ from the kubelet's managers in three ways:
 
 - Reserving CPUs is optional.
 - On each NUMA node, ``shared_min`` CPUs stay in the shared pool, so that no container is left without CPUs.
-- They respect the ``HostLimits``.
+- They respect the host's restrictions, such as isolated or offline CPUs (``HostLimits``).
 
 Names that end in ``_bits`` are sets of CPUs, as bit masks.
 """
@@ -179,7 +179,7 @@ def _cpu_policy(
 
 @dataclass(frozen=True, slots=True)
 class _IsolatedFirst(StaticCpuPolicy):
-    """Assigns isolated CPUs where they suffice, because the shared pool cannot use them."""
+    """Prefers isolated CPUs if there are enough for the request, because the shared pool cannot use them."""
 
     isolated_bits: int
 
@@ -187,18 +187,18 @@ class _IsolatedFirst(StaticCpuPolicy):
         isolated = (self.available_bits(state) | reusable) & self.isolated_bits
         if mask is not None:
             isolated &= self._aligned_bits(mask)
-        # Keep to the isolated CPUs only if they include all reusable CPUs. The CPUs of an init container stay
-        # with its pod, so later containers should reuse them.
+        # A pod keeps the CPUs of its init containers, so its later containers should reuse those CPUs. If any
+        # of them is not isolated, do not limit the choice to the isolated CPUs.
         if isolated.bit_count() >= wanted and not reusable & ~isolated:
             state = replace(state, default_bits=isolated)
         return StaticCpuPolicy.choose(self, state, wanted, mask, reusable=reusable)
 
 
 def _kept(policy: StaticCpuPolicy, pool: int, shared_min: int | None) -> int:
-    """Return the CPUs to keep in the shared pool, in addition to the reserved ones in it.
+    """Return the unreserved CPUs that must stay in the shared pool, and are never assigned exclusively.
 
-    Siblings of reserved CPUs are kept first, then the lowest CPUs. With ``full-pcpus-only``, whole cores are
-    kept, because the remainder of a core could not be assigned anyway.
+    CPUs that share a core with a reserved CPU are kept first, then the CPUs with the lowest ids. With
+    ``full-pcpus-only``, whole cores are kept, because the remainder of a core could not be assigned anyway.
     """
     has_reserved = bool(pool & policy.reserved_bits)
     if shared_min is None:

@@ -1,4 +1,4 @@
-"""Stores a container's exclusive CPUs and memory in its annotation, so a restart needs no state on disk.
+"""Stores a container's exclusive CPUs and memory in its annotation, so the daemon needs no state on disk.
 
 Together, those CPUs and that memory are the container's *holding* (see the module ``ledger``).
 """
@@ -24,8 +24,8 @@ def to_annotation(holding: Holding, why: str = "") -> str:
     """Return the value of ``ANNOTATION``, which is a JSON object.
 
     ``cpus`` lists the exclusive CPUs, and is empty for a container in the shared pool. ``memory`` lists the
-    bound memory blocks, and ``why`` is the given explanation. ``foreign`` marks a container that had a cpuset
-    before numaplace was called.
+    bound memory blocks, and ``why`` is an optional explanation of the placement. ``foreign`` marks a
+    container whose cpuset another component had already set when the runtime called numaplace.
     """
     document: dict[str, Any] = {"cpus": cpu_list(holding.cpu_bits)}
     if holding.memory:

@@ -1,4 +1,4 @@
-"""The ways in which a container can lack what its spec entitles it to."""
+"""The reasons why a container's CPUs or memory may not be pinned as its spec and the settings require."""
 
 from __future__ import annotations
 
@@ -13,10 +13,13 @@ from numaplace.core.placement.text import numa_text
 
 
 class Degraded(StrEnum):
-    """The ``reason`` in metrics and ``/nri``; docs/troubleshooting.md has the remedies."""
+    """What is wrong with a container. docs/troubleshooting.md has the remedies.
+
+    The value appears as ``reason`` in metrics and at the daemon's endpoint ``/nri``.
+    """
 
     SHARED = "shared"
-    """It is entitled to exclusive CPUs, and runs in the shared pool."""
+    """The container is entitled to exclusive CPUs, but runs in the shared pool."""
     LATE = "late"
     """It has been moved to other CPUs since it started."""
     NOT_APPLIED = "not-applied"
@@ -34,7 +37,10 @@ class Degraded(StrEnum):
 def placement_faults(
     allocator: Allocator, ledger: Ledger, holding: Holding, *, device_mask: int
 ) -> Iterator[tuple[Degraded, str]]:
-    """Yield each fault in the position of a container's exclusive CPUs, with a description for the Event."""
+    """Check whether a container's exclusive CPUs are misaligned, or overlap CPUs that it should not have.
+
+    Yield each fault with a description for the Kubernetes Event.
+    """
     bits, topology = holding.cpu_bits, allocator.cpu.topology
     if not bits:
         return

@@ -1,4 +1,4 @@
-"""The device manager that a pod's plan uses, and the description of the node's devices that it needs.
+"""The device manager for planning a pod, and the types that describe the node's devices to that manager.
 
 A *plan* chooses the CPUs, memory and devices of a pod's containers together (``plan``).
 """
@@ -37,8 +37,8 @@ class ResourceDevices:
     - ``in_use`` are the devices that any container holds.
     - ``freed_at`` has the time at which each device was last released, in seconds, for ``pick_devices``.
     - ``index`` is an existing index of ``devices``, which saves building one.
-    - ``fixed`` is true if another plugin or DRA has already chosen the pod's devices. Those devices then give
-      topology hints, whatever the pod's spec requests.
+    - ``fixed`` is true if another plugin or DRA has already chosen the pod's devices. The topology hints then
+      come from the chosen devices, and not from the requests in the pod's spec.
     """
 
     devices: Mapping[DeviceId, Device]
@@ -57,8 +57,9 @@ Devices = Mapping[ResourceName, ResourceDevices]
 HeldDevices = Mapping[str, IdsByResource]
 """The devices that a pod holds, by container name.
 
-A name may be missing from the planned containers; ``UNATTRIBUTED`` always is. The devices under such a name
-are treated like those of a finished init container, so later containers may reuse them.
+The key ``UNATTRIBUTED`` holds devices whose container is not known. Those devices, and the devices of any
+container that the plan does not cover, are treated like the devices of a finished init container. So later
+containers may reuse them.
 """
 
 UNATTRIBUTED = ""
@@ -113,7 +114,7 @@ class PlannedDevices(DeviceProvider):
     def contested(self) -> int:
         """The mask of the NUMA nodes that have devices of the pod's leading resources.
 
-        Later pods may need the CPUs of these NUMA nodes for the devices there.
+        Later pods that get those devices will need the CPUs of these NUMA nodes.
         """
         known = {**self._requested, **self._fixed}
         names = leading_resources(known, {name: one.kind for name, one in known.items()})
@@ -147,7 +148,7 @@ class PlannedDevices(DeviceProvider):
         return hints
 
     def pod_hints(self, pod: Pod) -> Hints:
-        """Unlike the kubelet's device manager, also give hints for a pod that holds a part of its request."""
+        """Return the pod's hints. Unlike in the kubelet, the pod may hold just a part of its request."""
         hints = dict(super().pod_hints(pod))
         for resource, held in self._held.items():
             if held and hints[resource] == []:

@@ -1,10 +1,11 @@
-"""Mode ``follow``: a container with devices runs on the shared CPUs of its devices' NUMA nodes.
+"""``nri.mode: follow``: pins a container with devices to the shared CPUs of its devices' NUMA nodes.
 
-If another component has already set its CPUs, only its memory is bound to their NUMA nodes.
+If another component has already set the container's CPUs, numaplace only binds the container's memory to the
+NUMA nodes of those CPUs.
 
-An unpinned container can use every CPU, and pinning must not give it less than it requests. So the CPU
-requests of the containers that are pinned to a NUMA node may not exceed that NUMA node's CPUs. A container
-that would exceed this limit is *left alone*: it is not pinned.
+An unpinned container can use every CPU, and a pinned container must still be able to get the CPU time that it
+requests. So the CPU requests of the containers that are pinned to a NUMA node may not exceed that NUMA node's
+CPUs. A container that would exceed this limit is *left alone*: it is not pinned.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ class LeftAlone(StrEnum):
     ALL_NODES = "all-nodes"
     """Its devices are on all NUMA nodes."""
     NO_ROOM = "no-room"
-    """The containers on its devices' NUMA nodes would request more CPUs than those have."""
+    """The containers on its devices' NUMA nodes would request more CPUs than those NUMA nodes have."""
     OTHERS = "others"
     """Another component has set its CPUs: the kubelet's CPU manager, or another NRI plugin."""
     REFUSED = "refused"
@@ -100,7 +101,11 @@ class Pinned:
 
 
 def nodes_beside(masks: Iterable[int]) -> int:
-    """Return the NUMA nodes that all devices have in common, or else their union; 0 if none has any."""
+    """Return the NUMA nodes that all devices have in common. ``masks`` has one NUMA mask for each device.
+
+    If the devices have no NUMA node in common, return all their NUMA nodes. Devices without topology are
+    ignored, so the result is 0 if no device has topology.
+    """
     known = [mask for mask in masks if mask]
     return reduce(and_, known) or union_of(known) if known else 0
 
@@ -108,8 +113,8 @@ def nodes_beside(masks: Iterable[int]) -> int:
 def follow(host: Host, masks: Iterable[int], need: Need, others: Collection[Pinned]) -> Pinned | LeftAlone:
     """Return the pinning of a container, or the reason to leave it alone.
 
-    ``masks`` has the NUMA nodes of each of its devices. ``others`` are the containers that are already
-    pinned.
+    ``masks`` has the NUMA nodes of each of the container's devices. ``others`` are the containers that are
+    already pinned.
     """
     mask = nodes_beside(masks)
     cpus = host.cpus_of(mask) - host.isolated

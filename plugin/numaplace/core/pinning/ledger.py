@@ -51,9 +51,10 @@ class Holding:
 
 @dataclass(frozen=True, slots=True)
 class Ledger:
-    """Holdings by container, and when each pod was planned, in seconds on the caller's clock.
+    """The holding of each container, and the pods that are only planned so far.
 
-    A pod is in ``planned_at`` until the runtime has created one of its containers.
+    ``planned_at`` has the time at which each such pod was planned, in seconds on the caller's clock. A pod
+    stays in it until the runtime has created one of the pod's containers.
     """
 
     holdings: Mapping[ContainerKey, Holding] = field(default_factory=dict)
@@ -72,7 +73,7 @@ class Ledger:
     def with_pod(
         self, pod: PodUid, holdings: Mapping[str, Holding], *, planned_at_seconds: float | None = None
     ) -> Ledger:
-        """Return the ledger with exactly these holdings of the pod."""
+        """Return the ledger with all of the pod's holdings replaced by ``holdings``."""
         others = {key: one for key, one in self.holdings.items() if key[0] != pod}
         of_pod = {(pod, name): one for name, one in holdings.items()}
         planned = {one: since for one, since in self.planned_at.items() if one != pod}
@@ -114,7 +115,7 @@ EMPTY = Ledger()
 
 
 def shared_bits(allocator: Allocator, ledger: Ledger) -> int:
-    """Return the CPUs of the shared pool: those that numaplace has not assigned exclusively. Never empty.
+    """Return the shared pool, which has the CPUs that numaplace has not assigned. It is never empty.
 
     CPUs that another component has assigned stay in the pool, because all containers could use them before.
     CPUs that are only planned also stay in the pool, because their pod may never start.

@@ -1,8 +1,8 @@
 """Plans a pod's exclusive CPUs and memory. The daemon and the simulator both call these functions.
 
 A pod is planned at two points: ``reserve`` runs at each GetPreferredAllocation, and ``assign`` when the
-runtime creates a container. Each plans again with the devices that the pod holds by then, because the kubelet
-or a vendor's plugin may have chosen other devices than the earlier plan.
+runtime creates a container. Each function makes a new plan with the devices that the pod holds by then. That
+is necessary because the kubelet or a vendor's plugin may not have taken the devices of the earlier plan.
 
 The result is a new *ledger*, which records each container's *holding*: its exclusive CPUs and its memory.
 """
@@ -37,9 +37,9 @@ def is_pinned(allocator: Allocator, pod: Pod, container: Container) -> bool:
 
 
 def needs_plan(allocator: Allocator, pod: Pod) -> bool:
-    """Return whether the pod needs a plan for all of its resources together.
+    """Return whether all of the pod's resources must be planned together.
 
-    If not, its devices can be chosen one resource at a time, which is faster.
+    If the result is false, the pod's devices can be chosen one resource at a time, which is faster.
     """
     settings, containers = allocator.settings, pod.in_order
     return (
@@ -103,7 +103,7 @@ def assign(
     held: HeldDevices,
     interrupt: Interrupt = never,
 ) -> tuple[Ledger, Mapping[str, ContainerPlan]]:
-    """Assign CPUs and memory to a container that is being created, and reserve them for later containers.
+    """Assign CPUs and memory to a container that is being created, and plan the pod's later containers.
 
     Return the new ledger, and the new plans by container. There are no new plans if an earlier plan covers
     this container. A container that restarts keeps its holding. That container is planned again only if it is
@@ -119,8 +119,8 @@ def assign(
             placed = set()
         skipped = {other.name for other in pod.in_order} - placed - {container}
     else:
-        # Skip earlier containers that have finished. An earlier pinned container that was still running would
-        # be in the ledger, which has nothing for this pod. Sidecars are not skipped, because they are
+        # The ledger has nothing for this pod. So earlier containers with exclusive CPUs or pinned memory have
+        # finished, as have earlier init containers. Skip them all. Do not skip sidecars, because they are
         # restarted.
         skipped = {
             earlier.name
@@ -182,14 +182,14 @@ def _before(pod: Pod, container: str) -> tuple[Container, ...]:
 
 
 def _without(pod: Pod, names: Collection[str]) -> Pod:
-    """Return the pod without these containers; the remaining ones keep their entitlements."""
+    """Return the pod without these containers. That does not change which containers are pinned."""
     if not names:
         return pod
     return replace(
         pod,
         containers=tuple(container for container in pod.containers if container.name not in names),
         init_containers=tuple(container for container in pod.init_containers if container.name not in names),
-        # The remaining containers alone might look Guaranteed. Marking the pod as having pod-level resources
-        # prevents exclusive CPUs and memory in that case.
+        # A Burstable pod might look Guaranteed without the removed containers. It is therefore marked as
+        # having pod-level resources, because such a pod gets no exclusive CPUs and no pinned memory.
         pod_level=pod.pod_level or pod.qos is not QosClass.GUARANTEED,
     )

@@ -1,9 +1,10 @@
 """Takes a container's exclusive CPUs and memory from the NUMA nodes of its leading devices.
 
 The *leading* devices are the container's GPUs, or all its devices if it has no GPU. The CPUs are divided
-among these devices, and each device's share comes from that device's NUMA node. Any remainder comes from the
-nearest NUMA nodes. The kubelet's managers then choose the CPUs within each NUMA node, and take the memory
-from the CPUs' NUMA nodes.
+among these devices, and each device's share comes from that device's NUMA node. If those NUMA nodes have too
+few free CPUs, the missing CPUs come from the nearest other NUMA nodes. numaplace's ports of the kubelet's
+managers (``core.managers``) then choose the CPUs within each NUMA node, and take the memory from the CPUs'
+NUMA nodes.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from numaplace.core.topology_manager.hint import Hint
 def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
     """Count by NUMA node the CPUs that a pod under admission can get.
 
-    The result is empty if the settings do not place CPUs by devices.
+    The result is empty if the settings do not tell numaplace to take CPUs from the devices' NUMA nodes.
     """
     if not allocator.settings.cpus_follow:
         return {}
@@ -77,12 +78,14 @@ def divide_cpus(
     """Return how many of ``wanted`` further CPUs to take from each NUMA node.
 
     ``free_bits`` must have at least ``wanted`` CPUs. ``leaders`` counts the leading devices by NUMA node.
-    Each core is taken from the NUMA node with the fewest CPUs per device so far, counting the ``held_bits``
-    too. For example, a container has a GPU on each of two NUMA nodes, and holds 4 CPUs on the first and 2 on
-    the second. Of 6 further CPUs, it gets 2 on the first and 4 on the second.
+    ``held_bits`` are the CPUs that the container already has. Each further core is taken from the NUMA node
+    on which the container has the fewest CPUs per device so far. For example, a container has a GPU on each
+    of two NUMA nodes, and holds 4 CPUs on the first and 2 on the second. Of 6 further CPUs, it gets 2 on the
+    first and 4 on the second.
 
-    ``contested`` is the mask of the NUMA nodes that have devices of the leading resources, which later pods
-    may need. Among equally near NUMA nodes, these are used last.
+    ``contested`` is the mask of the NUMA nodes that have devices of the same resources as the leading
+    devices. Later pods that get those devices will need the CPUs there. So among equally near NUMA nodes, the
+    contested ones are used last.
     """
     cpu, distance = allocator.cpu, allocator.topology.distance
     numa, core = cpu.topology.numa, cpu.topology.cpus_per_core
@@ -130,7 +133,8 @@ class NearMemory(StatefulProvider[MemoryState]):
             cpus = self._cpus.state.assigned_bits.get((pod.uid, container.name), 0)
             mask = mask_of(node for node, bits in self._numa.items() if bits & cpus) or mask_of(leaders)
             if mask != affinity.mask or not affinity.preferred:
-                # If another container's memory spans several NUMA nodes, they can only be used together.
+                # If another container's memory spans several NUMA nodes, the memory manager allocates only
+                # from all of those NUMA nodes together. So the mask may have to be widened.
                 hints = self.container_hints(pod, container).get(MEMORY) or ()
                 wider = best_hint([hint for hint in hints if is_subset(mask, hint.mask or 0)])
                 affinity = Hint(wider.mask if wider else mask, preferred=False)
@@ -138,7 +142,7 @@ class NearMemory(StatefulProvider[MemoryState]):
 
 
 def usable_cpus(allocator: Allocator, bits: int) -> int:
-    """Return the CPUs that can be assigned: under ``full-pcpus-only``, those of whole cores."""
+    """Return the CPUs of ``bits`` that can be assigned. Under ``full-pcpus-only``, only whole cores can."""
     topology = allocator.cpu.topology
     if allocator.cpu.options.full_pcpus_only:
         return bits & ~topology.bits_of_cores_of(topology.all_bits & ~bits)

@@ -18,7 +18,11 @@ class Pinning:
 
 
 def pinning_of(allocator: Allocator, holding: Holding | None, *, pool: str) -> Pinning | None:
-    """Return a container's exclusive CPUs or the shared pool; ``None`` if another component set its CPUs."""
+    """Return a container's cpuset, or ``None`` if another component has set its CPUs.
+
+    ``holding`` has the container's exclusive CPUs and memory, if any. A container without exclusive CPUs gets
+    ``pool``, the CPU list of the shared pool.
+    """
     if holding is None:
         return Pinning(pool)
     if holding.foreign:

@@ -1,10 +1,10 @@
 """Plans the exclusive CPUs, memory, hugepages and devices of a pod's containers together.
 
-It runs the port of the kubelet's admission (``core.managers.admission``) and managers, with the scores,
-strategy and weights of KEP-6007. Under ``best-effort`` it differs from the kubelet in two ways:
+Planning runs numaplace's port of the kubelet's admission (``core.managers.admission``), with the scores,
+strategy and weights of KEP-6007. Under the policy ``best-effort``, it differs from the kubelet in two ways:
 
 - A failed allocation does not reject the pod. A container that cannot get exclusive CPUs runs in the shared
-  pool, and memory that fits no NUMA node may come from any.
+  pool, and a container whose memory cannot be bound may use the memory of all NUMA nodes.
 - CPUs and memory follow the devices instead of the merged topology hint (``core.pinning.near``).
 
 The *ledger* records each container's *holding*: its exclusive CPUs and its memory (see the module
@@ -47,9 +47,9 @@ _ADMISSION_LIMITS = Limits(pairs=256 * 256)
 class ContainerPlan:
     """The plan for one container. ``affinity`` is the chosen NUMA mask, or ``None`` for no preference.
 
-    ``decision`` has the hints, scores and candidates that led to it under ``options``. With scope ``pod``, it
-    is the decision for the whole pod. ``lacking`` describes each resource that the container could not get
-    exclusively.
+    ``decision`` has the hints, scores and candidates from which the affinity was chosen. ``options`` are the
+    policy options that applied. With the scope ``pod``, all containers have the same decision. ``lacking``
+    describes each resource that the container could not get exclusively.
     """
 
     name: str
@@ -68,7 +68,8 @@ class PodPlan:
     """The plans of a pod's containers, and the ledger that includes them.
 
     ``refusal`` is the reason why the pod cannot be aligned under ``restricted`` or ``single-numa-node``, or
-    empty. With a refusal, the plan is that of ``best-effort``, for callers that cannot reject the pod.
+    empty. If there is a refusal, the containers are planned under ``best-effort`` instead, because some
+    callers cannot reject the pod.
     """
 
     pod: Pod
@@ -111,7 +112,7 @@ def plan(
 
 
 def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
-    """Return a decision's device resources that have topology. The device manager is the first provider."""
+    """Return the device resources that have topology. The device manager's hints are ``hints[0]``."""
     return [name for name, offered in hints[0].items() if offered is not None]
 
 
@@ -230,7 +231,8 @@ class _Admission:
         uid = self._pod.uid
         ledger = self._ledger.with_pod(
             uid,
-            # Keep the pod's other holdings: without a known spec, its containers are planned one by one.
+            # Keep the holdings of the pod's other containers. If the pod's spec is not known, its containers
+            # are planned one by one.
             self._ledger.of_pod(uid) | {name: planned.holding for name, planned in containers.items()},
             planned_at_seconds=at_seconds,
         )

@@ -42,17 +42,17 @@ def resize(
 ) -> Resized:
     """Give a container the CPUs and memory that it now requests. ``pod`` has the new spec.
 
-    ``first_bits`` are the CPUs that the container started with. It may have bound threads to them, so they
-    are removed last and added back first.
+    ``first_bits`` are the CPUs that the container started with. The application may have bound its threads to
+    these CPUs, so they are removed last and added back first.
 
     ``device_masks`` has the NUMA nodes of each of the container's GPUs, or of all its devices if it has no
     GPU. CPUs are divided among these devices as at admission. For example, with a GPU on each of two NUMA
     nodes, ``2-5,10-13`` shrinks to ``2-3,10-11``, and grows back to ``2-5,10-13`` if those CPUs are still
     free.
 
-    If CPUs cannot be added, the container keeps its current ones. Memory that no longer fits its NUMA nodes
-    may come from other NUMA nodes, because the kubelet has already accepted the resize. If nothing changes,
-    the same ledger is returned.
+    If CPUs cannot be added, the container keeps its current ones. A memory resize is never refused, because
+    the kubelet has already accepted it. If the current NUMA nodes have too little free memory, other NUMA
+    nodes are used too. If nothing changes, the same ledger is returned.
     """
     holding = ledger.of(pod.uid, container.name)
     if holding is None or holding.foreign:
@@ -83,7 +83,7 @@ class _CpuChoice:
     def resized(self, ledger: Ledger, *, held: int, wanted: int) -> int:
         """Return ``wanted`` CPUs: a subset or a superset of ``held``. Raises ``AllocationError``."""
         if not held or not wanted:
-            # A container's first CPUs need a plan (``lifecycle.assign``).
+            # A container that has no exclusive CPUs yet gets them from ``lifecycle.assign``, not here.
             return 0
         missing = wanted - held.bit_count()
         if missing > 0:
@@ -118,14 +118,18 @@ class _CpuChoice:
         return kept
 
     def _with_closest(self, kept: int, *, pool: int, count: int) -> int:
-        """Add CPUs of the pool: first the container's original ones, then siblings of its CPUs, then any."""
+        """Return ``kept`` plus ``count`` CPUs of the pool.
+
+        The CPUs that the container started with are added first, then CPUs that share a core with its CPUs,
+        and then any other CPUs.
+        """
         total = kept.bit_count() + count
         kept = self._filled(kept, pool=pool & self.first_bits, total=total)
         kept = self._filled(kept, pool=pool & self.allocator.cpu.topology.bits_of_cores_of(kept), total=total)
         return self._filled(kept, pool=pool, total=total)
 
     def _filled(self, kept: int, *, pool: int, total: int) -> int:
-        """Add CPUs until there are ``total`` or the pool is empty, from the NUMA nodes in use first."""
+        """Add CPUs of the pool to ``kept``, up to ``total``. Prefer the NUMA nodes that ``kept`` is on."""
         policy, pool = self.allocator.cpu, pool & ~kept
         count = min(total - kept.bit_count(), pool.bit_count())
         if not count:

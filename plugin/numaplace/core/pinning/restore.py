@@ -1,8 +1,9 @@
 """Rebuilds the ledger of exclusive CPUs and memory from the containers that the runtime lists.
 
-The pod's spec decides how many exclusive CPUs a container is entitled to. The container's current cpuset only
-decides which CPUs it keeps, and numaplace's annotation only breaks ties. The module ``ledger`` defines the
-terms *ledger* and *holding*.
+The pod's spec decides how many exclusive CPUs a container is entitled to. The container's current cpuset
+decides which CPUs it keeps. numaplace's annotation on the container is used only where the cpuset is
+ambiguous, for example if two containers have the same CPUs. The module ``ledger`` defines the terms *ledger*
+and *holding*.
 """
 
 from __future__ import annotations
@@ -25,8 +26,8 @@ from numaplace.core.pinning.ledger import EMPTY, Holding, Ledger
 class RunningContainer:
     """A container's cpuset (empty if none is set), and the CPUs and memory that its spec entitles it to.
 
-    ``annotated`` is the holding that numaplace's annotation records. It dates from the container's creation,
-    because updates cannot change annotations.
+    ``annotated`` is the holding that numaplace's annotation records. It may be outdated, because a
+    container's annotations cannot change after its creation.
     """
 
     key: ContainerKey
@@ -50,8 +51,8 @@ def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: L
 
     If a container is entitled to exclusive CPUs and has an exclusive cpuset, it keeps that cpuset. That holds
     even if the cpuset comes from an earlier daemon with other settings, or from a kubelet with the ``static``
-    policy. The caller resizes the cpuset if the number of CPUs differs, and assigns CPUs to entitled
-    containers that have kept none.
+    policy. The caller must resize a cpuset whose size differs from the request. The caller also assigns CPUs
+    to each entitled container that has no exclusive cpuset.
 
     All other containers belong in the shared pool, unless their annotation says that another component sets
     their cpuset.
@@ -78,8 +79,8 @@ def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: L
 def with_idle(restored: Ledger, previous: Ledger, existing: Collection[ContainerKey]) -> Ledger:
     """Return ``restored`` plus the ``previous`` holdings of containers that do not exist at the moment.
 
-    Such a holding is dropped if another pod now runs on its CPUs, if it was only planned, or if another
-    component had set it.
+    A previous holding is dropped if another pod now runs on its CPUs. It is also dropped if its pod was only
+    planned, or if another component had set its CPUs.
     """
     by_pod: dict[PodUid, int] = {}
     for (uid, _), holding in restored.holdings.items():
@@ -113,8 +114,9 @@ def within(allocator: Allocator, ledger: Ledger) -> Ledger:
 def foreign_holding(allocator: Allocator, cpu_bits: int) -> Holding:
     """Return the holding of a container whose cpuset another component sets.
 
-    A cpuset that includes all of ``always_shared_bits`` is that component's shared pool. Its CPUs can still
-    be assigned to other containers.
+    If the cpuset includes all CPUs that numaplace never assigns (``always_shared_bits``), it is taken to be
+    the other component's shared pool. The holding then has no CPUs, so numaplace can still assign them to
+    other containers.
     """
     is_pool = not allocator.always_shared_bits & ~cpu_bits
     return Holding(0 if is_pool else cpu_bits & allocator.cpu.topology.all_bits, created=True, foreign=True)

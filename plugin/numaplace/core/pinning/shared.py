@@ -18,10 +18,11 @@ Follower = tuple[Sequence[int], int]
 def shared_beside(
     allocator: Allocator, ledger: Ledger, followers: Mapping[ContainerKey, Follower]
 ) -> dict[ContainerKey, int]:
-    """Return for each container the shared CPUs on its devices' NUMA nodes, as the module ``follow`` would.
+    """Return, for each container, the CPUs of the shared pool that are on its devices' NUMA nodes.
 
-    Containers are considered in order. Those whose requests no longer fit are omitted, and run on the whole
-    pool.
+    As in the module ``follow``, the CPU requests on a NUMA node may not exceed its shared CPUs. Containers
+    are considered in the given order. A container whose request no longer fits is omitted from the result,
+    and runs on the whole pool.
     """
     found: dict[ContainerKey, int] = {}
     if not followers:

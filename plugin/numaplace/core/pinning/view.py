@@ -19,13 +19,14 @@ from numaplace.core.state.view import AlignmentPolicy, NodeView
 
 
 def ledger_view(allocator: Allocator, ledger: Ledger, names: Mapping[PodUid, PodKey]) -> NodeView:
-    """Return a view with all CPUs and memory that a new pod cannot get.
+    """Return a view in which every holding counts as in use, because a new pod cannot get it.
 
-    That includes planned containers, and those whose cpuset another component has set. A pod that is missing
-    from ``names`` is named by its UID.
+    That includes the holdings of planned containers, and of containers whose cpuset another component has
+    set. A pod that is missing from ``names`` is named by its UID.
 
-    The view gives each CPU to one container, although holdings can overlap: a planned init container shares
-    CPUs with its pod's later containers, and another component's cpuset may overlap any other.
+    The view lists each CPU for only one container, although holdings can overlap. A planned init container
+    shares CPUs with its pod's later containers. A cpuset that another component has set may overlap any
+    holding.
     """
     assignable = allocator.assignable_bits
     unclaimed = assignable

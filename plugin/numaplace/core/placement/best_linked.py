@@ -1,11 +1,13 @@
 """Finds the sets of GPUs that have the most direct links, such as NVLink bridges or AMD's XGMI.
 
 Some vendor plugins choose GPUs by their links. Such a plugin overrules numaplace's placement if another set
-of GPUs has more links. It then takes any of the best-linked sets, without regard to NICs, CPUs or sockets.
-numaplace therefore chooses again, among the best-linked sets only, so that the plugin accepts its choice.
+of GPUs has more links. The plugin then takes any of the best-linked sets, without regard to NICs, CPUs or
+sockets. numaplace therefore chooses again, among the best-linked sets only, so that the plugin accepts its
+choice.
 
-For example, ``a b``, ``c d`` and ``e f`` are linked, and a pod requests two GPUs and the NICs beside ``d``
-and ``e``. Those GPUs have no link, so AMD's plugin would take ``a b``. With ``c d``, one GPU keeps its NIC.
+For example, the GPU pairs ``a b``, ``c d`` and ``e f`` are linked. A pod requests two GPUs, and gets the NICs
+beside ``d`` and ``e``. There is no link between ``d`` and ``e``, so AMD's plugin would take ``a b`` instead,
+far from both NICs. numaplace therefore proposes ``c d``, so that at least ``d`` is beside a NIC.
 """
 
 from __future__ import annotations

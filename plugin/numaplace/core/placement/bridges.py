@@ -1,17 +1,20 @@
 """Learns from NVIDIA's plugin which GPUs share an NVLink bridge.
 
-Only the plugin knows the bridges, and it ignores them in a request for one GPU. For a larger request, its
-GetPreferredAllocation returns the best-linked set. Among equally linked sets, it takes the set that comes
-first in the order of the available ids (``bestEffortPolicy.Allocate`` of go-gpuallocator).
+Only the plugin knows the bridges, but the plugin does not consider them in a request for one GPU. For a
+larger request, its GetPreferredAllocation returns the best-linked set. Among equally linked sets, it takes
+the set that comes first in the order of the available ids (``bestEffortPolicy.Allocate`` of go-gpuallocator).
 
-So numaplace repeats the call, with all GPUs of the returned set but one moved to the end of the list. If the
-plugin returns the same set again, that set is a *bridge*. These calls allocate nothing.
+So numaplace calls the plugin twice. In the second call, one GPU of the returned set comes first in the list,
+and the set's other GPUs come last. If the plugin still returns the same set, the order was not the reason,
+and that set is a *bridge*. These calls allocate nothing.
 
-For example, the plugin takes ``a b`` from ``a b c d``. It then gets ``a c d b``, and must include ``a``. If
-it takes ``a b`` again, that is a bridge. If it takes ``a c``, there are no bridges.
+For example, the plugin takes ``a b`` from ``a b c d``. The second call offers ``a c d b``, with ``a`` as a
+must-include device. If the plugin takes ``a b`` again, those GPUs share a bridge. If it takes ``a c``, there
+are no bridges.
 
 The responses do not say why a set is better, so the GPUs of a PCIe switch or of a NUMA node can be mistaken
-for a bridge. ``core.model.links`` discards the bridges that are only NUMA nodes.
+for a bridge. ``core.model.links`` discards the bridges if each of them is just the set of all GPUs of one
+NUMA node.
 """
 
 from __future__ import annotations
@@ -63,8 +66,9 @@ def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids)
 def learn_bridges(resource: ResourceName, gpus: Gpus) -> BridgeSearch:
     """Find the bridges among the GPUs, with at most 10 calls."""
     bridges = yield from _find_pairs(resource, gpus)
-    # The plugin divides the GPUs into sets of the requested size, and pads their number to a multiple of it.
-    # Its best set of four could contain that padding, so this is only tried with exactly eight GPUs.
+    # The plugin divides the GPUs into sets of the requested size, and fills up an incomplete set with
+    # placeholders. Its best set of four could contain placeholders, so sets of four are searched for only if
+    # there are exactly eight GPUs.
     if len(gpus) == 2 * QUAD:
         bridges += yield from _find_quads(resource, tuple(gpus))
     return bridges
@@ -80,8 +84,9 @@ def _find_pairs(resource: ResourceName, gpus: Gpus) -> BridgeSearch:
         best = tuple(gpu for gpu in remaining if gpu in response)
         if len(best) != PAIR:
             break
-        # The last two GPUs of a NUMA node beat all remaining pairs, even if they have no bridge. To rule that
-        # out, a GPU of an earlier bridge is offered as a rival too, if possible from the same NUMA node.
+        # If only two GPUs of a NUMA node remain, the plugin prefers that pair even if it has no bridge. To
+        # detect this case, the second call also offers a GPU of an earlier bridge, if possible from the same
+        # NUMA node.
         earlier = sorted(
             (gpu for gpu in gpus if gpu not in remaining), key=lambda gpu: gpus[gpu] != gpus[best[0]]
         )
@@ -107,7 +112,7 @@ def _find_quads(resource: ResourceName, gpus: tuple[DeviceId, ...]) -> BridgeSea
 def _with_rivals_first(
     resource: ResourceName, best: Sequence[DeviceId], rivals: Sequence[DeviceId]
 ) -> PreferredCall:
-    """Return a call that offers the ``rivals`` before all but the first GPU of ``best``.
+    """Return a call that lists the first GPU of ``best``, then the ``rivals``, then the others of ``best``.
 
     The plugin then returns ``best`` only if it is better linked than any set with a rival.
     """

@@ -1,4 +1,4 @@
-"""The inputs of one decision: the kubelet's call, and the node at that time."""
+"""The inputs for choosing devices: the kubelet's GetPreferredAllocation call, and the node's state."""
 
 from __future__ import annotations
 
@@ -35,10 +35,11 @@ class Resource:
 
     @property
     def leads(self) -> bool:
-        """Whether the devices may end up on other NUMA nodes than numaplace prefers.
+        """Whether this resource's devices must be chosen before the container's other devices.
 
-        That happens if the vendor plugin has the last word, or if shares are taken from the least busy cards.
-        Such devices are chosen first, so that the container's other devices can follow them.
+        That is so if the vendor plugin has the last word, or if shares are taken from the least busy cards.
+        The devices may then end up on NUMA nodes that numaplace does not prefer. Choosing them first lets
+        numaplace place the container's other devices near them.
         """
         return self.settings.chooser is Chooser.VENDOR and bool(self.has_preference or self.sharing.card)
 
@@ -82,11 +83,15 @@ class DeviceRequest:
     size: int
     requester: Requester = field(default_factory=Requester)
     strict_mask: int = 0
-    """The NUMA nodes to which a strict ``placement.policy`` confines the container; 0 for any."""
-    affinity: int | None = None
-    """The NUMA nodes that the Topology Manager has chosen, as the container's real call has revealed them.
+    """The NUMA nodes to which ``placement.policy`` confines the container, or 0 if it may use any.
 
-    This is set only in a predicted request.
+    Only the policies ``restricted`` and ``single-numa-node`` confine containers.
+    """
+    affinity: int | None = None
+    """The NUMA nodes that the Topology Manager has chosen for the container.
+
+    This is set only in a predicted request. It is inferred from the kubelet's real call for another resource
+    of the same container.
     """
     free_cpus: Mapping[int, int] = field(default_factory=dict)
     """The free CPUs by NUMA node, if numaplace will assign exclusive CPUs beside the devices through NRI."""

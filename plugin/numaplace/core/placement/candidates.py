@@ -3,8 +3,8 @@
 A set is a bit mask, and its *width* is its number of NUMA nodes. A large machine has too many sets to try
 them all (2^34 in kubernetes/kubernetes#135541). But the search needs only the NUMA nodes that have devices.
 It can also stop at the first width that fits, because a wider mask never wins against a narrower mask
-(KEP-6007, "Allocation-Aware Policy Options", step 2). If even that width has too many combinations, a bounded
-number of masks is built greedily instead.
+(KEP-6007, "Allocation-Aware Policy Options", step 2). If a width has too many combinations of NUMA nodes, a
+bounded number of masks is built greedily instead.
 """
 
 from __future__ import annotations
@@ -114,11 +114,11 @@ def _may_fit(
 def _growth_orders(
     counts: MaskCounts, other_nodes: list[int], required_nodes: int, *, topology: NumaTopology
 ) -> list[list[int]]:
-    """Return orders in which to add ``other_nodes`` to ``required_nodes``, two for each possible first node.
+    """Return orders in which to add ``other_nodes`` to ``required_nodes``. Each node starts two orders.
 
     One order continues with the NUMA nodes that have the most devices. The other continues with the NUMA node
-    that is nearest to those already taken. The masks of all widths are prefixes of these orders, so they are
-    computed only once, in n^3 steps for n NUMA nodes.
+    that is nearest to those already taken. A mask of any width is built from the first nodes of an order. So
+    the orders are computed only once, which takes n^3 steps for n NUMA nodes.
     """
     device_counts = {node: count_in(counts, 1 << node) for node in other_nodes}
     by_count = sorted(other_nodes, key=lambda node: (-device_counts[node], node))

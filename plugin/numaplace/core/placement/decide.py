@@ -1,9 +1,10 @@
 """Decides one GetPreferredAllocation call, without I/O.
 
 The kubelet calls for a container's resources in random order, but some devices must be chosen before others.
-NICs must follow GPUs, and all devices must follow the devices that a vendor plugin chooses. The devices that
-others follow are the *leading* devices. If the kubelet's call for the leading devices is still to come,
-``decide`` predicts that call, and chooses them first.
+NICs must *follow* GPUs, which means that they are placed near the GPUs. Likewise, all devices must follow the
+devices that a vendor plugin chooses. The devices that others follow are the *leading* devices. If the
+kubelet's call for the leading devices is still to come, ``decide`` predicts that call, and chooses them
+first.
 
 ``decide`` is a generator, which yields each call to a vendor plugin and receives the response. So the daemon
 can await these calls, and the simulator can make them directly.
@@ -62,9 +63,9 @@ class AdvancePlacement:
     def is_still_valid_for(self, predicted: DeviceRequest) -> bool:
         """Return whether the placement also suits a request that a later call of the container predicts.
 
-        The later prediction may lack the Topology Manager's affinity, because a resource whose devices are
-        all on one NUMA node does not reveal the affinity. In that case the earlier prediction is more
-        accurate, and its available and must-include devices are used.
+        Each prediction infers the Topology Manager's affinity from the kubelet's current call. A call for a
+        resource whose devices are all on one NUMA node does not reveal the affinity. If only the earlier
+        prediction has an affinity, it is more accurate, so its available and must-include devices are used.
         """
         if self.request.affinity and not predicted.affinity:
             predicted = replace(
@@ -103,7 +104,8 @@ def decide(
 def _is_size_of_one_container(request: DeviceRequest) -> bool:
     """Return false if a predicted size is the sum of several containers' requests.
 
-    The kubelet would never send that size, and it may crash a vendor plugin that could serve the pod.
+    The kubelet never requests such a sum. Requesting it might crash a vendor plugin that could serve the
+    pod's real requests.
     """
     pod = request.requester.pod
     return pod is None or any(one.limits.get(request.resource) == request.size for one in pod.in_order)
@@ -114,8 +116,8 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
     resource = node.resources[request.resource]
     index, allocated = resource.index, request.requester.allocated
     if leading := upcoming_request(request, node, own_leader(request, node)):
-        # This plan is not kept. In their own call, the leading devices are matched with the devices that are
-        # chosen now, which gives an equally good result.
+        # This choice of leading devices is provisional, and is not kept. When the kubelet calls for them,
+        # they are chosen again to match the devices that are chosen now. That result is equally good.
         planned = _place(leading, node, _resource_to_plan(leading, node, resource), allocated=allocated).ids
         allocated = {**allocated, leading.resource: allocated.get(leading.resource, NO_IDS).union(planned)}
     placement = _place(request, node, resource, allocated=allocated)
@@ -123,7 +125,8 @@ def _choose(request: DeviceRequest, node: NodeFacts) -> Steps:
         return placement
     available = request.available
     if request.strict_mask:
-        # Offer the plugin only aligned devices, as the kubelet does under the same policy.
+        # ``placement.policy`` requires alignment. Offer the plugin only aligned devices, as the kubelet does
+        # under the Topology Manager policy of the same name.
         aligned = on_nodes(available, request.strict_mask, index.mask)
         available = aligned.union(placement.ids).difference(request.must_include)
     call = PreferredCall(request.resource, tuple(available), request.must_include, request.size)
@@ -193,9 +196,10 @@ def _place(
     )
     later_size = requester.pending.get(request.resource, 0)
     if later_size > request.size and located.kind is DeviceKind.GPU and located.sharing.whole:
-        # A later container will reuse this init container's GPUs, and add more (``reuse``). So they are taken
-        # from the best set for that container. If they were placed alone, they would fill a gap, such as a
-        # GPU whose linked neighbor is in use.
+        # A later container will reuse this init container's GPUs, and add more (``reuse``). So choose the
+        # best set for the later container first, and take these GPUs from that set. Otherwise the init
+        # container might get a GPU whose linked neighbor is in use, and the later container would inherit
+        # that GPU.
         later_gpus = place(replace(request, size=later_size, fitting=None), context).ids
         request = replace(
             request, available=frozenset(later_gpus).difference(request.must_include), fitting=None

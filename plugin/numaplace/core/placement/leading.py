@@ -1,9 +1,9 @@
 """Finds a container's best leading devices on each candidate set of NUMA nodes.
 
-The *leading* devices, usually GPUs, are those that the container's NICs and CPUs follow. The best ones have
-the best match with NICs (``matching``). Among those, the best have free CPUs nearby. A *mask* is a set of
-NUMA nodes, with one bit for each. A *port* is a group of devices with one link, such as the time slices of a
-GPU.
+The *leading* devices, usually GPUs, are those that the container's NICs and CPUs follow. The best leading
+devices are those nearest to the container's NICs (``matching``). A tie goes to the devices that have free
+CPUs nearby. A *mask* is a set of NUMA nodes, with one bit for each. A *port* is a group of devices with one
+link, such as the time slices of a GPU.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from numaplace.util.deadline import Interrupt
 
 
 class LocalCpus(NamedTuple):
-    """The number of exclusive CPUs that will be taken beside the devices, and the free CPUs by NUMA node."""
+    """The number of exclusive CPUs that the container requests, and the number of free CPUs by NUMA node."""
 
     requested: int
     free: Mapping[int, int]
@@ -70,9 +70,10 @@ class LeaderSearch:
     def local_cpus(self, mask: int) -> tuple[int, int]:
         """Return two measures of how near the container's CPUs can be to the mask's best devices.
 
-        The first number counts the devices that get CPUs on their own NUMA node. The second number is a sum.
-        It counts the requested CPUs that are free within the mask, and counts them again for each larger
-        group of NUMA nodes around the mask, such as its socket. Higher is better for both numbers.
+        The first number counts the devices that get CPUs on their own NUMA node. The second number adds up
+        how many of the requested CPUs could come from the mask itself, and from each larger group of NUMA
+        nodes around the mask, such as its socket. For example, 8 CPUs are requested, 2 are free in the mask,
+        and 20 in its socket. The second number is then 2 + 8 = 10. Higher is better for both numbers.
         """
         if self._cpus is None:
             return 0, 0
@@ -98,7 +99,7 @@ class LeaderSearch:
         return chosen
 
     def best_sets(self, mask: int) -> list[Ids]:
-        """Return those of the mask's ``sets`` that have the best match."""
+        """Among the best-linked sets of GPUs on this mask, return the sets that match NICs and CPUs best."""
         best = _match_rank(self._match(mask))
         return [gpus for gpus in self._sets[mask] if _match_rank(self._match_of(gpus)) == best]
 

@@ -1,10 +1,10 @@
-"""Packs GPUs so that linked ones stay free together, for a later pod that needs several.
+"""Chooses GPUs so that groups of linked GPUs stay completely free for later pods that need several GPUs.
 
-A GPU lies in nested *areas*: its group of partitions, card, PCIe switch, root port and host bridge. A
-container gets the narrowest area that holds its request. Among equally narrow areas, it gets the area with
-the fewest free devices. For example, two switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A
-request for one GPU gets ``d``, and a request for two gets ``a b``. The slices of a card are packed in the
-same way.
+A device lies in nested *areas*. From the narrowest to the widest, they are: its physical GPU if it is a
+partition, its card, its PCIe switch, its root port and its host bridge. A container gets the narrowest area
+that holds its request. Among equally narrow areas, the container gets the area with the fewest free devices.
+For example, two switches have the GPUs ``a b`` and ``c d``, and ``c`` is in use. A request for one GPU gets
+``d``, and a request for two gets ``a b``. The partitions of a card are packed in the same way.
 
 NVLink bridges and AMD's XGMI hives are groups of GPUs with direct links outside the PCI tree. Where they are
 known, they are the narrowest areas.
@@ -23,7 +23,8 @@ from numaplace.core.model.pci import Level
 _Area = tuple[int, str | Port | Ids]
 """An area's depth, from 0 for the narrowest, and its name.
 
-An unknown area is named after the device's ``Port``, the group of devices with which it shares a link.
+If an area has no known name, the device's ``Port`` serves as the name. A ``Port`` is a group of devices with
+one link.
 """
 _Position = tuple[_Area, ...]
 """All areas of a device. The devices of one position are interchangeable."""
@@ -37,9 +38,9 @@ class _Rank(NamedTuple):
     depth_that_holds_the_request: int
     """The narrowest of its areas with enough free devices for the remaining request."""
     best_fit: list[tuple[bool, int]]
-    """One pair for the area that holds the request, and one for each wider area.
+    """One entry for the area that holds the request, and one entry for each wider area.
 
-    A pair says whether the request would break up an idle area, and how many free devices the area has.
+    An entry says whether the request would break up an idle area, and how many free devices the area has.
     """
     largest_part: list[int]
     """The number of free devices in each area that is too small for the request, the widest area first.
@@ -51,7 +52,7 @@ class _Rank(NamedTuple):
 def has_links(located: Located) -> bool:
     """Return whether any two devices share a link or a host bridge.
 
-    Otherwise all devices have the same rank.
+    If none do, ``LinkedGpus`` would give all devices the same rank.
     """
     return bool(located.links.tiers) or len({port.site[Level.PHB] for port in located.ports} - {""}) < len(
         located.sites

@@ -4,9 +4,11 @@ The NIC that is best for one GPU may be the only NIC near another GPU, so a cont
 together. Trying all sets would take too long for an admission. This module uses the following terms:
 
 - An *area* is a node of the tree. From the widest to the narrowest, the areas are: groups of near NUMA nodes,
-  NUMA node, host bridge, root port, switch, card. An area with 2 chosen GPUs and 3 chosen NICs has 2 *pairs*.
+  NUMA node, host bridge, root port, switch, card. A *pair* is a chosen GPU and a chosen NIC in the same area.
+  An area with 2 chosen GPUs and 3 chosen NICs has 2 pairs.
 - A *port* is a group of devices with one link: the VFs of a PF, or the time slices or partitions of a GPU.
-- A *network* is a set of NIC ports from which the container gets some devices, usually one resource.
+- A *network* is a set of NIC ports from which the container gets some devices. It is usually the ports of one
+  resource.
 - The *worth* of a choice is one integer with a digit for each criterion in ``_CRITERIA``, the most important
   first. So worths can be added, and they compare in the order of preference.
 - A *gain* is the worth that one more device of a network adds.
@@ -24,9 +26,9 @@ The first VF of A is within GPUDirect reach of both GPUs. The second VF of A add
 with a GPU in three areas: the root port, the host bridge and the NUMA node. A VF of B could form a pair only
 in the NUMA node, so both VFs come from A.
 
-For given leaders, each further device of an area gains at most as much as the one before. So an area's gains
-come from merging the sorted gains of its children, and the largest gains are the best devices (K. Murota,
-"Discrete Convex Analysis", 2003, laminar concave functions).
+Once the leaders are fixed, the gains within an area never increase: a second follower adds at most as much
+worth as the first. So an area's gains come from merging the sorted gains of its children, and the largest
+gains are the best devices (K. Murota, "Discrete Convex Analysis", 2003, laminar concave functions).
 
 The leaders are chosen from the leaves of the tree upwards. For each number of leaders, an area keeps several
 ways, because which way is best depends on how many followers the other areas supply. An area drops a way only
@@ -99,8 +101,8 @@ It may therefore keep a way that could be dropped. That costs time, but does not
 class PortUse(NamedTuple):
     """How the devices of one port are used.
 
-    The container already has ``allocated`` of them, may get ``available`` more, and cannot get the
-    ``used_by_others``.
+    The fields count devices. ``allocated`` devices already belong to the container, ``available`` devices may
+    be added to it, and ``used_by_others`` counts the port's remaining devices.
     """
 
     port: Port
@@ -125,7 +127,7 @@ class Match(NamedTuple):
     with_local_cpus: int
     """The digit of ``LOCAL_CPUS``.
 
-    The later digits are left out, since they do not choose between NUMA nodes.
+    A ``Match`` omits the less important digits, because they do not affect the choice of NUMA nodes.
     """
     taken: Counter[Port]
     """The number of leaders to take from each port."""
@@ -164,8 +166,8 @@ def best_followers(
     """Return the port of each needed device, the best first. A port may appear several times.
 
     ``without_nic`` names the root ports whose leaders have no NIC yet. Among equally near ports, a port below
-    such a root port wins. Further ties go to the port that other containers use least, then to the port of
-    which this container has the fewest devices, and then to the earlier port.
+    such a root port wins. Further ties go to the port that other containers use least. After that, they go to
+    the port on which this container has the fewest devices, and finally to the port that is listed first.
     """
     size = sum(leader.allocated for leader in leaders)
     (gains,) = Matcher(topology, [network], size=size, without_nic=without_nic).best_way(leaders).gains
@@ -186,7 +188,8 @@ class Matcher:
 
     ``cpu_capacity`` is the number of leaders for which each NUMA node has enough free CPUs. Only
     ``best_followers`` passes ``without_nic``, which turns on the digits that break ties between followers.
-    One instance serves all candidate NUMA masks of a request, so that their common areas are computed once.
+    Use one instance for all sets of NUMA nodes that a request compares, so that each area is computed only
+    once.
     """
 
     def __init__(
@@ -270,7 +273,10 @@ class Matcher:
     def _ways_in_area(
         self, depth: int, leaders: tuple[_Member, ...], followers: Sequence[_Member], *, least: int, most: int
     ) -> _Ways:
-        """Return the ways to take ``least`` to ``most`` leaders, which share their areas above ``depth``."""
+        """Return the ways to take ``least`` to ``most`` of the leaders of one area.
+
+        The routes of all ``leaders`` are equal before the index ``depth``.
+        """
         key = (depth, leaders, least, most)
         if key in self._ways_cache:
             return self._ways_cache[key]
@@ -295,8 +301,8 @@ class Matcher:
     ) -> _Ways:
         """Return the ways of an area from the ways of its children, which are the areas at ``depth``."""
         children: dict[str, tuple[list[_Member], list[_Member]]] = {}
-        # Within a NUMA node, all leaders without a follower in their child area are equally good. They are
-        # collected under the empty name.
+        # Within a NUMA node, a leader's child area matters only if it contains a follower. The leaders of all
+        # other child areas are equally good, so they are collected under the empty name.
         names = {one.route[depth] for one in (followers if depth > self._numa_depth else leaders)}
         for leader in leaders:
             name = leader.route[depth]

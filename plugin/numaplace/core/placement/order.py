@@ -25,9 +25,10 @@ def preference_order(
 ) -> list[DeviceId]:
     """Return the must-include ids, and then all available ids, the preferred ones first.
 
-    The placement's devices come first, then the devices that are equally good, and then the others, sorted by
-    how good their NUMA node is. Shares of cards, such as time slices, are sorted by ``_spread`` instead, and
-    the order above only decides between equally busy cards.
+    The devices that numaplace has chosen (``placement``) come first, followed by the devices that are as good
+    as those. The other devices come last, in the order in which numaplace prefers their NUMA nodes. Shares of
+    cards, such as time slices, are sorted by ``_spread`` instead, and this order only breaks ties between
+    equally busy cards.
     """
     rank = {node: position for position, node in enumerate(_nodes_by_preference(placement))}
     by_mask = {
@@ -45,7 +46,10 @@ def preference_order(
 
 
 def _nodes_by_preference(placement: Placement) -> Collection[int]:
-    """Return the NUMA nodes that the placement compared: the chosen ones first, then by the strategy."""
+    """Return the NUMA nodes that numaplace compared: the chosen nodes first.
+
+    The other NUMA nodes follow in the order in which the strategy, such as ``most-allocated``, prefers them.
+    """
     choice = placement.choice
     sign = -1 if placement.strategy is Strategy.MOST_ALLOCATED else 1
     candidates = sorted(
@@ -66,7 +70,7 @@ def _spread(
     """Return one share of each card, the least busy cards first, then a second share of each, and so on.
 
     A *share* is a part of a card, such as a time slice. A plugin that takes the first available shares relies
-    on the kubelet's random order to spread pods over the cards. A fixed order would stack them on one card.
+    on the kubelet's random order to spread pods over the cards. A fixed order would put all pods on one card.
     """
     cards = [sharing.card.get(device, device) for device in ordered]
     free = Counter(cards)

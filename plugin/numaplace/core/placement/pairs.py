@@ -1,4 +1,4 @@
-"""Pairs up the devices that a container already has, such as each GPU with a near NIC, for logs and Events.
+"""Pairs up a container's allocated devices, such as each GPU with a near NIC. Logs and Events show the pairs.
 
 The *level* of a pair is its distance in the PCI tree, as ``nvidia-smi topo -m`` prints it.
 """
@@ -18,7 +18,7 @@ from numaplace.core.model.podresources import ContainerUse, ids_by_resource
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """Two devices of one container. Unless the pairs of resources are configured, the GPU comes first."""
+    """Two devices of one container. The GPU comes first, unless the setting ``closeness`` gives an order."""
 
     ids: tuple[DeviceId, DeviceId]
     level: Level
@@ -82,7 +82,7 @@ def container_pairs(
 
 
 def _in_order(kinds: Mapping[ResourceName, DeviceKind], closeness: Closeness) -> Sequence[ResourceName]:
-    """Return the resources with GPUs first, or in the order of the configured pairs."""
+    """Return the resources in the order of the setting ``closeness``. By default, GPUs come first."""
     if closeness.stated is None:
         return sorted(kinds, key=lambda name: (kinds[name] is not DeviceKind.GPU, name))
     stated = dict.fromkeys(name for pair in closeness.stated for name in pair.resources)

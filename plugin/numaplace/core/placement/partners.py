@@ -39,7 +39,10 @@ class Leads:
     other_devices_mask: int = 0
     """The NUMA nodes of the container's allocated devices, without the followers."""
     required: bool = False
-    """Whether a better match with the followers outranks the strategy in the choice of NUMA nodes."""
+    """Whether being near the followers matters more than the strategy, such as ``most-allocated``.
+
+    This applies to the choice of NUMA nodes.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,9 +51,12 @@ class Follows:
 
     leaders: Sequence[PortUse]
     allocated: Ids = NO_IDS
-    """The devices of this resource that the pod's other containers have for the same leaders (``team``)."""
+    """The devices of this resource that the pod's other containers already have.
+
+    They count only if they serve the same leaders (see the module ``team``).
+    """
     without_nic: frozenset[str] = frozenset()
-    """The leaders' root ports below which the container has no follower yet."""
+    """The PCI root ports below which the container has a leader, but no follower yet."""
     with_free_leaders: frozenset[str] = frozenset()
     """The root ports that have free leaders.
 
@@ -60,7 +66,10 @@ class Follows:
 
 @dataclass(frozen=True, slots=True)
 class Spares:
-    """The container requests no partners, so it avoids the devices beside ``free`` partners (``sparing``)."""
+    """The container requests no partners, so it leaves devices near ``free`` partners to later containers.
+
+    For example, a container that requests only a NIC avoids the NICs beside free GPUs (``sparing``).
+    """
 
     free: Sites
 
@@ -142,7 +151,7 @@ def port_uses_of(
     port_uses = []
     for port in {**available, **allocated_by_port}:
         counts = len(allocated_by_port.get(port, ())), len(available.get(port, ()))
-        # The devices of an unnamed port are not known to share a link, so their use does not count.
+        # The devices of an unnamed port may not share a link, so their use by other containers is ignored.
         used_by_others = max(0, len(located.ports[port]) - sum(counts)) if port.name else 0
         port_uses.append(PortUse(port, *counts, used_by_others))
     return port_uses
@@ -175,8 +184,8 @@ def _network(
 def _with_rails(networks: Sequence[Network], located: Sequence[Located]) -> list[Network]:
     """Merge the rails into one network, and keep the other networks.
 
-    A *rail* is a resource that consists of one card. A container that requests rails has already chosen its
-    NICs, so their pending devices count as allocated, spread evenly over each card's ports.
+    A *rail* is a resource that consists of one card. By requesting a rail, a container has already chosen
+    that card. So the rail's pending devices count as allocated, and are spread evenly over the card's ports.
     """
     found: list[Network] = []
     rails: list[PortUse] = []

@@ -1,9 +1,12 @@
 """Picks the devices after their NUMA nodes have been chosen.
 
-The NUMA nodes are used one after another. Within each NUMA node, the last criteria of the module
-``preference`` decide. First, the VFs of a network bond take distinct ports. Next, a free GPU with a free NIC
-beside it is left to later pods. After that, linked GPUs are kept together, and few groups are used. Finally,
-the device that has been free for the longest time is taken.
+The NUMA nodes are used one after another. Within each NUMA node, these criteria decide, the most important
+first (see the module ``preference``):
+
+1. The VFs of a network bond are taken from distinct ports.
+2. A free GPU and a free NIC that are beside each other are left to later pods.
+3. Linked GPUs are kept together, and the devices come from few groups.
+4. The device that has been free for the longest time is taken.
 
 A *group* is a PF with its VFs, or a GPU with its partitions. A *port* is a group of devices with one link. A
 *pool* is a set of available devices. The *partners* of GPUs are NICs, and the other way round.
@@ -33,7 +36,7 @@ class Picked:
 
     ids: list[DeviceId]
     equally_good: frozenset[DeviceId] = frozenset()
-    """The devices from which the last ids were picked, all equally good by NUMA nodes and partners.
+    """The devices that were tied in the last step of picking: their NUMA nodes and partners are equally good.
 
     A vendor plugin may choose among them. The set is empty if there was no choice.
     """
@@ -118,9 +121,10 @@ def _linked_gpus(
     index: DeviceIndex,
     strategy: Strategy,
 ) -> LinkedGpus | None:
-    """Return a packer of linked GPUs, if the strategy packs and the resource has links.
+    """Return a ``LinkedGpus`` if the strategy is ``most-allocated`` and the GPUs have links, else ``None``.
 
-    Time slices are not packed, because pods on the same card would compete for it.
+    The result is also ``None`` for time slices. They are not packed, because pods on the same card would
+    compete for it.
     """
     packs_gpus = strategy is Strategy.MOST_ALLOCATED and located.kind is DeviceKind.GPU
     if not packs_gpus or not has_links(located) or located.sharing.unit in (Unit.TIME_SLICE, Unit.BOOKED):
@@ -140,7 +144,10 @@ def _pools(available: Ids, index: DeviceIndex, nodes: Sequence[int]) -> Iterator
 def ports_in_order(
     pools: Mapping[Port, Ids], *, nodes: Sequence[int], freed_at: Mapping[DeviceId, float]
 ) -> dict[Port, Ids]:
-    """Sort the ports by the order of ``nodes``, then by their device that has been free for the longest."""
+    """Sort the ports by the order of ``nodes``.
+
+    A tie goes to the port that has the device that has been free for the longest time.
+    """
     position = {
         mask: next((number for number, node in enumerate(nodes) if mask >> node & 1), len(nodes))
         for mask in {port.mask for port in pools}
@@ -210,8 +217,9 @@ class _Groups:
     def take(self, pool: Iterable[DeviceId], need: int) -> list[DeviceId]:
         """Take ``need`` devices of the pool from as few groups as possible.
 
-        Groups that the container already uses come first. The largest groups follow, until one group can hold
-        the remainder. The strategy chooses that last group, and the order of ``split`` breaks a tie.
+        Groups that the container already uses come first. Next, the largest groups are taken whole, until one
+        group can provide all devices that are still needed. The strategy chooses that last group (``_fit``),
+        and the order of ``split`` breaks a tie.
         """
         if self.linked:
             return self.linked.take(_by_age(pool, self.index, self.freed_at), need)
@@ -237,7 +245,7 @@ class _Groups:
         return chosen
 
     def rank(self, pool: Iterable[DeviceId], need: int) -> _Rank:
-        """Return a sort key that is lowest for the pool with the group that ``take`` prefers."""
+        """Return a sort key for the pool, which is lower the more ``take`` prefers the pool's best group."""
         return min(
             (
                 name not in self.used,
@@ -263,8 +271,8 @@ def _pick_distinct_ports(
 
     Several VFs of one resource usually form a bond, which survives a failed link only if its VFs are on
     distinct ports. Distinct ports therefore matter more than leaving the NICs beside free GPUs to later
-    containers. Within one round, the ports that later containers need least come first. A tie goes to the
-    port with more free VFs.
+    containers. Among ports from which the container has equally many VFs, the port that later containers need
+    least comes first. A tie goes to the port with more free VFs.
     """
     ports = groups.split(pool)
     taken_by_port = Counter(groups.index.group.get(one, one) for one in taken)
@@ -280,7 +288,10 @@ def _pick_distinct_ports(
 
 
 def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, free_partners: Sites, groups: _Groups) -> Picked:
-    """Pick ``count`` devices that break the fewest pairs with free partners. ``groups`` breaks the ties."""
+    """Pick ``count`` devices so that the most free partners still have a free device beside them.
+
+    For example, a NIC beside a busy GPU is taken before a NIC beside a free GPU. ``groups`` breaks the ties.
+    """
     sites: dict[Site, Ids] = {}
     for port, ids in pools.items():
         sites[port.site] = sites.get(port.site, NO_IDS) | ids

@@ -1,14 +1,15 @@
-"""Collects CPUs from the free ones, whole units first. Follows kubelet ``cpuAccumulator``.
+"""Collects free CPUs for one allocation. Follows kubelet ``cpuAccumulator``.
 
 A *unit* is a socket, a NUMA node, a cache or a core. Units are always sorted by their number of free CPUs and
-then by id, so the fullest unit that still has a free CPU comes first. The levels are visited from the
-outermost to the innermost. A unit that lies in several outer units appears once in each. That matters on
-machines whose sockets and NUMA nodes overlap without nesting: the kubelet then counts the unit more than
-once, and so does this code.
+then by id, so the fullest unit that still has a free CPU comes first. Outer units, such as sockets, are
+visited before the units inside them. A unit that overlaps several outer units is listed once for each of
+them. That matters on machines whose sockets and NUMA nodes overlap without nesting: the kubelet then counts
+the unit more than once, and so does this code.
 
-Before 1.38, a socket or core counts as free if it has as many free CPUs as the average one has CPUs, and is
-then taken whole. Where cores or sockets are unequal (hybrid processors, offline CPUs), the kubelet can
-therefore assign CPUs that are not available, even those of another container. This code does the same.
+Kubelets before 1.38 compare the free CPUs of a socket or core with the average size of all sockets or cores.
+If the numbers are equal, they consider the unit free, and take all its CPUs. Where cores or sockets are
+unequal (hybrid processors, offline CPUs), the kubelet can therefore assign CPUs that are not available, even
+those of another container. This code does the same.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class Accumulator:
         self.needed = wanted
         self.result = 0
         self._spread = spread
-        # With as many sockets as NUMA nodes or more, a NUMA node is taken to hold whole sockets.
+        # If there are at least as many sockets as NUMA nodes, assume that NUMA nodes contain sockets.
         self._numa_first = topology.num_sockets >= topology.num_numa
 
     @property
@@ -175,7 +176,10 @@ class Accumulator:
         self._take_whole(self._free_units(self.sorted_cores(), level, average=size), level)
 
     def take_uncore(self) -> None:
-        """Take whole last-level caches, then the rest from one cache if it fits (``takeUncoreCache``)."""
+        """Take the CPUs of whole last-level caches (``takeUncoreCache``).
+
+        If more CPUs are needed, and one cache can provide them all, take them from that cache.
+        """
         size = self.topology.cpus_per_uncore
         caches = self.sorted_uncore()
         if self.since_1_38:
@@ -190,7 +194,10 @@ class Accumulator:
                 return
 
     def _take_partial_uncore(self, cache: int) -> None:
-        """Take the needed CPUs from the cache's lowest free cores, if they yield exactly that many."""
+        """Take all needed CPUs from the cache's free cores with the lowest ids.
+
+        Take nothing if those cores do not provide exactly the needed number.
+        """
         topology = self.topology
         per_core = topology.cpus_per_core
         wanted_cores = (self.needed + per_core - 1) // per_core

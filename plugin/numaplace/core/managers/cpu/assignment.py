@@ -20,11 +20,16 @@ def take_by_topology_packed(
     prefer_uncore: bool = False,
     since_1_38: bool = False,
 ) -> int:
-    """Take ``wanted`` of the ``available`` CPUs, filling the fullest parts first.
+    """Take ``wanted`` of the ``available`` CPUs, preferring sockets and cores with few free CPUs.
 
-    It takes, in this order: whole sockets and NUMA nodes; last-level caches, with ``prefer_uncore``; whole
-    cores, unless ``spread`` (``distribute-cpus-across-cores``) is set; and single CPUs. Port of
-    ``takeByTopologyNUMAPacked``. Raises ``AllocationError`` with a reason of ``CpuRefusal``.
+    This is a port of ``takeByTopologyNUMAPacked``. It takes CPUs in these steps, until it has enough:
+
+    1. Whole sockets and NUMA nodes.
+    2. The CPUs of last-level caches, if ``prefer_uncore`` is set.
+    3. Whole cores, unless ``spread`` (the option ``distribute-cpus-across-cores``) is set.
+    4. Single CPUs.
+
+    Raises ``AllocationError`` with a reason of ``CpuRefusal``.
     """
     acc = Accumulator(topology, available, wanted, spread=spread, since_1_38=since_1_38)
     if acc.satisfied:

@@ -9,8 +9,8 @@ Kubelets before 1.38 have two bugs that affect the result:
 
 - The best set so far can change while the search goes on. Upstream builds the sets by appending to one slice,
   whose storage Go doubles at lengths 1, 2, 4 and 8. So a set of four nodes shares its storage with the later
-  sets that have the same first three nodes, and ends up as the last of them. The same holds for sets of six
-  to eight nodes and their first five. ``_Kept`` reproduces that.
+  sets that have the same first three nodes, and each of those later sets overwrites it. The same happens to
+  sets of six to eight nodes that have the same first five nodes. ``_Kept`` reproduces that.
 - If no NUMA node can provide the remaining CPUs, upstream loops forever. This code raises
   ``AllocationError``.
 
@@ -171,7 +171,10 @@ def _best_of_width(topology: CpuTopology, request: _Request, size: int) -> _Best
 
 
 def _evaluate(request: _Request, combo: Sequence[int]) -> tuple[float, tuple[int, ...]] | None:
-    """Return the set's ``balance`` and ``remainder`` (see ``_Best``), or None if it has too few CPUs."""
+    """Return the ``balance`` and ``remainder`` (see ``_Best``) of a set of NUMA nodes.
+
+    Return None if the set has too few free CPUs.
+    """
     bits = groups = 0
     for numa in combo:
         bits |= request.free[numa]
@@ -231,7 +234,7 @@ def _balance_after(left: dict[int, int], subset: Sequence[int], *, remainder: in
 
 
 def _take_cpus(acc: Accumulator, request: _Request, best: _Best, *, spread: bool) -> int:
-    """Take the even shares, then the remainder group by group."""
+    """Take an even share from each chosen NUMA node, and then the remaining CPUs, one group at a time."""
     combo = [request.numas[index] for index in best.combo.indices]
     share = request.even_share(combo, capped=True)
     for numa in combo:
@@ -267,7 +270,10 @@ def _packed_or_nothing(acc: Accumulator, numa: int, *, wanted: int, spread: bool
 
 
 def standard_deviation(counts: Iterable[int]) -> float:
-    """Return the population standard deviation. It and the mean are rounded to thousandths (k/k #106599)."""
+    """Return the population standard deviation.
+
+    As in the kubelet, the mean and the result are rounded to thousandths (kubernetes/kubernetes#106599).
+    """
     values = tuple(counts)
     mean = _thousandths(sum(values) / len(values))
     return _thousandths(math.sqrt(sum((value - mean) * (value - mean) for value in values) / len(values)))

@@ -23,10 +23,10 @@ def cpu_hints(
 ) -> Sequence[Hint]:
     """Return a hint for each set of NUMA nodes that holds the ``reusable`` and enough ``available`` CPUs.
 
-    Sets with fewer NUMA nodes (*narrow* sets) come first. A set is preferred if it is as narrow as the
-    hardware allows, counting all CPUs, even reserved and allocated ones. The score is the share of the set's
-    ``allocatable`` CPUs that are ``exclusive``. All sets of CPUs are bit masks. As in the kubelet, a CPU that
-    is both reusable and available counts twice.
+    Sets with fewer NUMA nodes (*narrow* sets) come first. A set is preferred if no narrower set could hold
+    the request on an empty machine without reserved CPUs. The score is the share of the set's ``allocatable``
+    CPUs that are ``exclusive``. All sets of CPUs are bit masks. As in the kubelet, a CPU that is both
+    reusable and available counts twice.
     """
     narrowest = next(
         (size.nodes for size in topology.mask_sizes() if size.cpus >= wanted), len(topology.numa)

@@ -23,7 +23,7 @@ class CpuPolicyOptions:
 
     - ``full_pcpus_only``: assign whole cores, or reject the pod.
     - ``distribute_across_numa``: if one NUMA node is not enough, split the CPUs evenly.
-    - ``align_by_socket``: CPUs count as aligned if they are in the right socket.
+    - ``align_by_socket``: CPUs count as aligned if they share a socket with a NUMA node of the topology hint.
     - ``distribute_across_cores``: take one CPU of each core first.
     - ``strict_reservation``: keep the reserved CPUs out of the shared pool.
     - ``prefer_uncore_cache``: use as few last-level caches as possible.
@@ -47,7 +47,7 @@ class CpuPolicyOptions:
 
 @dataclass(frozen=True, slots=True)
 class CpuOption:
-    """One known option: its stage, and the field of ``CpuPolicyOptions`` that it sets."""
+    """One known option: whether it is alpha, beta or stable, and its field in ``CpuPolicyOptions``."""
 
     stability: Stability
     field: str
@@ -77,8 +77,8 @@ def parse_cpu_options(
     """Parse ``cpuManagerPolicyOptions`` (``NewStaticPolicyOptions``).
 
     ``alpha`` and ``beta`` are the feature gates ``CPUManagerPolicyAlphaOptions`` and
-    ``CPUManagerPolicyBetaOptions``, with the kubelet's defaults; stable options need none. ``minor`` is the
-    kubelet's minor version, or 0.
+    ``CPUManagerPolicyBetaOptions``, with the kubelet's defaults. Stable options need no feature gate.
+    ``minor`` is the kubelet's minor version, or 0 if it is not known.
 
     Raises ``OptionError`` if an option is unknown, if its feature gate is off, or if its value is not a
     boolean. Options are checked in the order of their names, and the first error is raised. Two mutually

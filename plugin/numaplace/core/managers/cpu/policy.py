@@ -37,7 +37,7 @@ class CpuPolicy(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class NoneCpuPolicy:
-    """No exclusive CPUs and no preference."""
+    """The policy ``none``, which assigns no exclusive CPUs and gives no topology hints."""
 
     @property
     def allocatable(self) -> frozenset[int]:
@@ -61,11 +61,11 @@ class NoneCpuPolicy:
 
 @dataclass(frozen=True, slots=True)
 class CpuPolicyConfig:
-    """The kubelet's configuration of the CPU manager, as written.
+    """The kubelet's configuration of the CPU manager, before it is parsed and validated.
 
-    ``options`` is ``cpuManagerPolicyOptions``; ``alpha`` and ``beta`` are their feature gates.
-    ``reserved_millicores`` is the node's reservation of ``cpu``, ``reserved_cpus`` is ``reservedSystemCPUs``.
-    ``minor`` is the kubelet's minor version, 0 if it is not known.
+    ``options`` is ``cpuManagerPolicyOptions``; ``alpha`` and ``beta`` are the feature gates that allow alpha
+    and beta options. ``reserved_millicores`` is the node's reservation of ``cpu``, ``reserved_cpus`` is
+    ``reservedSystemCPUs``. ``minor`` is the kubelet's minor version, 0 if it is not known.
     """
 
     options: Mapping[str, str] = field(default_factory=dict)

@@ -10,9 +10,9 @@ from numaplace.util.errors import AllocationError
 class CpuRefusal(StrEnum):
     """``AllocationError.reason`` of the CPU manager.
 
-    ``SMT_ALIGNMENT`` appears unchanged in the pod's status. A pod that is rejected for any other reason gets
-    ``UnexpectedAdmissionError``, or from 1.38 ``OutOfcpu`` for a lack of CPUs. ``ENDLESS`` stands for an
-    infinite loop in the real kubelet, which then admits no more pods.
+    ``SMT_ALIGNMENT`` appears unchanged in the pod's status. For any other reason, the status shows
+    ``UnexpectedAdmissionError``. From kubelet 1.38, a lack of CPUs is shown as ``OutOfcpu`` instead.
+    ``ENDLESS`` stands for an infinite loop in the real kubelet, which then admits no more pods.
     """
 
     SMT_ALIGNMENT = "SMTAlignmentError"

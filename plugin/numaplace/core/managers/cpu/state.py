@@ -14,10 +14,10 @@ ContainerKey = tuple[PodUid, str]
 
 @dataclass(frozen=True, slots=True)
 class CpuState:
-    """The CPU manager's state, as a value; CPU sets are bit masks.
+    """The CPU manager's state. It is immutable, and its CPU sets are bit masks.
 
     ``default_bits`` is the shared pool, which has all CPUs that no container has exclusively. Under
-    ``strict-cpu-reservation``, it also lacks the reserved CPUs.
+    ``strict-cpu-reservation``, the reserved CPUs are not in the pool.
 
     ``reuse_bits`` are the CPUs that the init containers of the pod ``reuse_pod`` leave to that pod's later
     containers. The kubelet remembers such CPUs only for the pod that it placed last, and forgets them when it
@@ -76,8 +76,8 @@ class CpuState:
     def without(self, key: ContainerKey) -> CpuState:
         """Return the state after a container is removed (``RemoveContainer``).
 
-        Its CPUs return to the shared pool, except those that another container of its pod also has. The CPUs
-        that the pod's init containers left stay reusable.
+        The container's CPUs return to the shared pool, unless another container of the same pod also has
+        them. ``reuse_bits`` does not change.
         """
         if key not in self.assigned_bits:
             return self

@@ -35,7 +35,7 @@ UNSATISFIABLE: CpuHints = {CPU: ()}
 class StaticCpuPolicy:
     """The policy's configuration; make it with ``StaticCpuPolicy.of``. Sets of CPUs are bit masks.
 
-    ``reserved_cores_bits`` are the reserved CPUs and all their siblings.
+    ``reserved_cores_bits`` are all CPUs of the cores that have a reserved CPU.
     """
 
     topology: CpuTopology
@@ -55,8 +55,9 @@ class StaticCpuPolicy:
         """Return the policy (``NewStaticPolicy``, with the checks of the reservation in ``NewManager``).
 
         ``reserved_millicores`` is the node's system and kube reservation of ``cpu``, which is rounded up to
-        whole CPUs. If ``reserved_cpus`` (``reservedSystemCPUs``) names the CPUs, their number must match.
-        Otherwise they are chosen like a container's CPUs. Raises ``InputError``.
+        whole CPUs. If ``reserved_cpus`` (``reservedSystemCPUs``) is given, it must have exactly that many
+        CPUs. If it is empty, the reserved CPUs are chosen in the same way as a container's exclusive CPUs.
+        Raises ``InputError``.
         """
         count = -(-reserved_millicores // 1000)
         if count < 1:
@@ -223,8 +224,8 @@ class StaticCpuPolicy:
 def exclusive_cpus(pod: Pod, container: Container) -> int:
     """Return how many exclusive CPUs the container gets, or 0 if it runs in the shared pool.
 
-    Reimplements ``guaranteedCPUs``. Only a whole number of CPUs in a Guaranteed pod without pod-level
-    resources is exclusive.
+    Reimplements ``guaranteedCPUs``. The container must request a whole number of CPUs, and its pod must be
+    Guaranteed and have no pod-level resources.
     """
     if pod.pod_level or pod.qos is not QosClass.GUARANTEED:
         return 0
@@ -234,8 +235,8 @@ def exclusive_cpus(pod: Pod, container: Container) -> int:
 def pod_exclusive_cpus(pod: Pod) -> int:
     """Return how many exclusive CPUs the pod needs at once (``podGuaranteedCPUs``).
 
-    That is the sum over the sidecars and app containers or, if it is larger, the CPUs of an init container
-    plus those of the sidecars before it.
+    The sidecars and app containers run together, and each init container runs together with the sidecars
+    before it. The result is the largest total of any of these phases.
     """
     sidecars = init = 0
     for container in pod.init_containers:

@@ -1,4 +1,4 @@
-"""The CPUs of a node and what they share. Follows kubelet ``cpumanager/topology/topology.go``.
+"""A node's CPUs, cores, caches, sockets and NUMA nodes. Follows kubelet ``cpumanager/topology/topology.go``.
 
 The ids of NUMA nodes, sockets, caches and cores are used as the machine reports them, and may be sparse.
 These levels need not nest: a socket can span several NUMA nodes, and a NUMA node can span several sockets. So
@@ -14,7 +14,8 @@ from numaplace.core.managers.cpu.bits import bits_of, cpus_of
 from numaplace.core.model.mask import mask_of, masks_by_width, nodes_of
 from numaplace.util.errors import InputError
 
-# If more NUMA nodes than this have CPUs, the masks are generated at each use instead of being stored.
+# ``CpuTopology.numa_masks`` stores every set of NUMA nodes. If more NUMA nodes than this have CPUs, the sets
+# are generated at each use instead.
 _KEPT_MASK_NODES = 12
 
 
@@ -91,7 +92,9 @@ class CpuTopology:
         num_sockets: int | None = None,
         num_numa: int | None = None,
     ) -> CpuTopology:
-        """Return the topology for ``details``, by CPU id. Numbers that are not given are counted from it.
+        """Return the topology of the CPUs in ``details``, whose keys are CPU ids.
+
+        If a ``num_`` argument is omitted, that number is counted from ``details``.
 
         Raises ``InputError`` for a node without CPUs, without cores, or with more cores than CPUs.
         """
@@ -166,7 +169,7 @@ class CpuTopology:
         return frozenset(socket for node in nodes for socket, _ in self.sockets_in_numa.get(node, ()))
 
     def bits_of_cores_of(self, bits: int) -> int:
-        """Return the CPUs together with all their siblings."""
+        """Return all CPUs of the cores that have a CPU in ``bits``."""
         whole = 0
         for core_bits in self.cores.values():
             if core_bits & bits:
@@ -176,7 +179,8 @@ class CpuTopology:
     def mask_sizes(self) -> Iterable[MaskSize]:
         """Return every set of NUMA nodes with CPUs, smallest first, in the kubelet's order.
 
-        Their number doubles with each node. By default, the Topology Manager allows at most 8 NUMA nodes.
+        The number of sets doubles with each NUMA node. By default, the Topology Manager allows at most 8 NUMA
+        nodes.
         """
         return self.numa_masks or _mask_sizes(self.numa, self.sockets_in_numa)
 

@@ -1,12 +1,12 @@
 """Topology hints of the memory manager.
 
-All memory types that a container requests get hints for the same *masks* (sets of NUMA nodes): those whose
-nodes together have enough of each type. A hint is preferred if no narrower mask could hold the request on the
-unused machine.
+A *mask* is a set of NUMA nodes, with one bit for each. A mask gets a hint only if its nodes together have
+enough of every memory type that the container requests. So all requested types get hints for the same masks.
+A hint is preferred if no narrower mask could hold the request on the unused machine.
 
 Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``calculateHints``, ``isHintPreferred``,
-``regenerateHints``, ``findBestHint``. Scores follow KEP-6007: for each type, the share of the allocatable
-bytes that containers have reserved.
+``regenerateHints``, ``findBestHint``. Scores follow KEP-6007. The score of a memory type is the share of its
+allocatable bytes that containers have reserved.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from numaplace.core.topology_manager.score import utilization_score
 Hints = Mapping[ResourceName, Sequence[Hint]]
 """Hints by memory type.
 
-The Topology Manager reads an empty mapping as "no preference", even if it is empty because nothing fits.
+The mapping is empty if the request fits no mask. The Topology Manager reads that as "no preference".
 """
 
 _WRAP = 2**64
@@ -79,7 +79,7 @@ def capacity_of(machine: MachineMemory) -> Capacity:
 
 
 def _subset_sums(values: Iterable[int]) -> list[int]:
-    """Return the sum of every subset, in binary order: each value doubles the list."""
+    """Return the sum of every subset. For the values ``a, b``, the result is ``[0, a, b, a + b]``."""
     sums = [0]
     for value in values:
         sums += [(one + value) % _WRAP for one in sums]
@@ -115,9 +115,11 @@ def calculate_hints(
 
 
 def open_masks(machine: MachineMemory, masks: Sequence[int]) -> list[int]:
-    """Return the masks that do not conflict with the groups of earlier allocations (see ``machine``).
+    """Return the masks that do not conflict with earlier allocations.
 
-    Such a mask consists of unused nodes, is exactly one group, or is one node that is in no group.
+    An allocation that spans several NUMA nodes ties them into a *group* (see the module ``machine``). A mask
+    is returned if all its nodes are unused, if it equals a group, or if it is a single node outside any
+    group.
     """
     groups = {1 << id_: mask_of(node.cells) for id_, node in machine.nodes.items() if len(node.cells) > 1}
     in_use = [1 << id_ for id_, node in machine.nodes.items() if node.assignments > 0]
@@ -133,8 +135,8 @@ def open_masks(machine: MachineMemory, masks: Sequence[int]) -> list[int]:
 def regenerate_hints(machine: MachineMemory, blocks: Sequence[MemoryBlock], requests: Sizes) -> Hints:
     """Return one hint per type for the NUMA nodes on which the container already has its memory.
 
-    The result is empty if the blocks do not match the request, for example because a later container has
-    reused them.
+    The result is empty if the sizes of the container's ``blocks`` differ from its requests. That happens, for
+    example, if a later container has reused the memory of an init container.
     """
     if len(blocks) != len(requests) or any(requests.get(one.type) != one.size_bytes for one in blocks):
         return {}

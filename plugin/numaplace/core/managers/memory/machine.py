@@ -67,8 +67,8 @@ class NodeMemory:
     def table(self, type_: ResourceName) -> MemoryTable:
         """Return the table of a type; all zeros for a type that the node lacks.
 
-        The kubelet expects the same page sizes on every node and would panic on a missing one; Linux lists
-        all page sizes for every node.
+        The kubelet would panic if a node lacked a page size. That does not happen in practice, because Linux
+        lists all page sizes for every node.
         """
         return self.tables.get(type_, NO_MEMORY)
 
@@ -90,7 +90,11 @@ class MachineMemory:
         )
 
     def violates_groups(self, mask: int) -> bool:
-        """Return whether a multi-node mask would share a used node with another group or a single node."""
+        """Return whether the mask's NUMA nodes cannot form a group.
+
+        That is the case if one of them has a single-node allocation, or belongs to a different group. A mask
+        of one NUMA node always passes this check.
+        """
         ids = nodes_of(mask)
         if len(ids) == 1:
             return False
@@ -122,8 +126,8 @@ class MachineMemory:
 
         A NUMA node that has no assignments left leaves its group.
 
-        Within a group, the bytes may return to another NUMA node than they came from. That does no harm,
-        because only the group's sum counts.
+        Within a group, bytes that were taken from one NUMA node may be returned to another NUMA node. That
+        does no harm, because only the group's sum counts.
         """
         changed = dict(self.nodes)
         size_bytes = block.size_bytes
@@ -149,7 +153,7 @@ class MachineMemory:
 
 
 def machine_memory(node_sizes: Mapping[int, Sizes], reserved: Mapping[int, Sizes]) -> MachineMemory:
-    """Return the unused machine.
+    """Return the machine's memory before any container has been allocated.
 
     ``node_sizes`` holds each NUMA node's bytes by type, where ``memory`` is all of the node's memory,
     hugepages included. ``reserved`` holds what ``reservedMemory`` keeps for the system, by node and type.

@@ -37,7 +37,7 @@ class MemoryPolicy(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class NoneMemoryPolicy:
-    """``None``: no hints, no assignments, nothing reported (``policy_none.go``)."""
+    """The policy ``None``, which gives no hints and assigns no memory (``policy_none.go``)."""
 
     machine: MachineMemory
 

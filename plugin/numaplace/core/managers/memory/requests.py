@@ -31,8 +31,9 @@ def container_requests(container: Container) -> Requests:
 def pod_requests(pod: Pod, *, since_1_38: bool = False) -> Requests:
     """Return the most bytes that the pod needs at a time, by type.
 
-    That is the sum over app containers and sidecars, or, if it is larger, the request of an init container
-    plus those of the sidecars before it. Before 1.38, a type that no app container requests is left out.
+    The sidecars and app containers run together, and each init container runs together with the sidecars
+    before it. The result is the largest total of any of these phases. Kubelets before 1.38 leave out a memory
+    type that no app container requests.
     """
     sidecars: Counter[ResourceName] = Counter()
     peak: Counter[ResourceName] = Counter()

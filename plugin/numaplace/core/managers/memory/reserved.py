@@ -1,4 +1,4 @@
-"""Validates ``reservedMemory`` by the kubelet's rules. A kubelet does not start if they are broken.
+"""Validates ``reservedMemory`` as the kubelet does. A kubelet with an invalid value does not start.
 
 For each memory type, the sum over all NUMA nodes must equal the amount that the kubelet keeps back from pods.
 That amount is ``systemReserved`` + ``kubeReserved`` + the hard eviction threshold ``memory.available``
@@ -39,8 +39,9 @@ _PERCENT = re.compile(r"([0-9]+(?:\.[0-9]+)?)%")
 def parse_threshold(text: str) -> int | float:
     """Parse an eviction threshold into bytes (``int``), or a fraction of the node's memory (``float``).
 
-    A fraction has the kubelet's 32-bit precision (``parsePercentage``). As in the kubelet, 100% disables the
-    threshold, and gives 0 (``parseThresholdStatement``). Raises ``ValueError`` for an invalid text.
+    A fraction has the kubelet's 32-bit precision (``parsePercentage``). The result for 100% is 0, because
+    that value disables the threshold in the kubelet (``parseThresholdStatement``). Raises ``ValueError`` for
+    an invalid text.
     """
     match = _PERCENT.fullmatch(text)
     if match is None:
@@ -81,7 +82,7 @@ def reserved_memory(
     """Return the reserved bytes of every node by type, for ``machine_memory``.
 
     ``nodes`` are the machine's NUMA nodes, ``reservation`` comes from ``node_allocatable_reservation``.
-    Raises ``InputError`` with every problem on a line of its own.
+    Raises ``InputError`` with a message that has one line for each problem.
     """
     problems = [*_entry_problems(reservations, nodes), *_sum_problems(reservations, reservation)]
     if problems:

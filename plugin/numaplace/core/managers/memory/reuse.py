@@ -1,8 +1,8 @@
 """Memory that init containers leave to the containers after them.
 
-Only the pod that was admitted last has reusable memory, and it can be reused only with exactly the same NUMA
-mask. A container that reuses memory shrinks the blocks of the init containers before it, possibly to 0 bytes.
-That way, a pod's blocks add up to the memory that the machine has reserved for it.
+Only the pod that was admitted last has reusable memory. A container can reuse memory only if it gets exactly
+the same NUMA nodes as the init container. The reused bytes are subtracted from the init container's memory
+blocks, which may shrink to 0 bytes. That way, no byte is counted twice when a pod's blocks are added up.
 
 Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``updatePodReusableMemory``,
 ``getPodReusableMemory``, ``updateInitContainersMemoryBlocks``, ``isRegularInitContainer``.
@@ -40,8 +40,8 @@ class Reusable:
     def after(self, pod: Pod, container: Container, blocks: Sequence[MemoryBlock]) -> Reusable:
         """Return the reusable memory after ``container`` has got ``blocks``. Other pods' memory is forgotten.
 
-        An init container raises the reusable amount to its own size. A sidecar or app container lowers that
-        amount by its size.
+        After an init container, at least as many bytes are reusable as that container has. A sidecar or app
+        container keeps running, so its bytes are subtracted from the reusable amount.
         """
         sizes = dict(self.sizes_of(pod.uid))
         is_init = is_regular_init(pod, container)
@@ -58,7 +58,7 @@ NOTHING_REUSABLE = Reusable()
 
 
 def is_regular_init(pod: Pod, container: Container) -> bool:
-    """Return whether the container is one of the pod's init containers, and no sidecar."""
+    """Return whether the container is one of the pod's init containers, but not a sidecar."""
     return any(
         one.name == container.name and one.kind is not ContainerKind.SIDECAR for one in pod.init_containers
     )
@@ -67,7 +67,7 @@ def is_regular_init(pod: Pod, container: Container) -> bool:
 def shrink_init_blocks(
     assigned: Assigned, pod: Pod, *, container: Container, blocks: Sequence[MemoryBlock]
 ) -> Assigned:
-    """Return the assignments with the earlier init containers' blocks reduced by what ``blocks`` reuse."""
+    """Subtract the bytes that the container's ``blocks`` reuse from the earlier init containers' blocks."""
     changed = dict(assigned)
     for block in blocks:
         left = block.size_bytes

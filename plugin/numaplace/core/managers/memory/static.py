@@ -1,10 +1,11 @@
 """The memory manager's policy ``Static``: hints, allocation and release for Guaranteed pods.
 
-States are immutable, so to test an allocation, allocate and discard the result.
+States are immutable. To find out whether a request fits, call ``allocate`` and discard the new state.
 
 Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``Allocate``, ``RemoveContainer``,
-``GetTopologyHints``, ``GetPodTopologyHints``, ``getDefaultHint``, ``extendTopologyManagerHint``. The gate
-PodLevelResourceManagers is assumed to be off (its default): pods with pod-level resources are skipped.
+``GetTopologyHints``, ``GetPodTopologyHints``, ``getDefaultHint``, ``extendTopologyManagerHint``. The feature
+gate ``PodLevelResourceManagers`` is assumed to be off, which is its default. So pods with pod-level resources
+are skipped.
 
 The kubelet lists a container's blocks and the allocatable blocks in Go's random map order. Here they are
 sorted by the name of the type.
@@ -60,7 +61,7 @@ class MemoryState:
 
 @dataclass(frozen=True, slots=True)
 class StaticMemoryPolicy:
-    """``Static`` on one machine. Make it with ``static_policy``."""
+    """The policy ``Static`` for one machine. Make it with ``static_policy``."""
 
     machine: MachineMemory
     capacity: Capacity
@@ -94,9 +95,9 @@ class StaticMemoryPolicy:
     def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState:
         """Return the state in which the container has its memory. A second call allocates nothing more.
 
-        ``affinity`` is the Topology Manager's hint. If it has no mask, the manager chooses one. If its nodes
-        have too little free memory, the manager widens it. Raises ``AllocationError`` with a
-        ``MemoryRefusal``.
+        ``affinity`` is the Topology Manager's hint. If the hint names no NUMA nodes, the memory manager
+        chooses them. If the hint's NUMA nodes have too little free memory, the memory manager adds further
+        NUMA nodes. Raises ``AllocationError`` with a ``MemoryRefusal``.
         """
         requests = container_requests(container)
         if not requests or not is_placed(pod):
@@ -182,7 +183,7 @@ class StaticMemoryPolicy:
         return mask
 
     def _default_hint(self, state: MemoryState, pod: Pod, requests: Requests) -> Hint:
-        # The masks are the same for every type, so those of memory are used.
+        # All memory types get hints for the same NUMA nodes, so the hints for ``memory`` are enough.
         found = best_hint(self._hints(state, pod, requests).get(MEMORY, ()))
         if found is None:
             raise AllocationError(
@@ -215,7 +216,7 @@ class PartialMemoryPolicy(StaticMemoryPolicy):
 def _machine_after(
     state: MemoryState, pod: Pod, *, mask: int, blocks: Iterable[MemoryBlock]
 ) -> MachineMemory:
-    """Return the machine after allocating the blocks, less the memory that the pod can reuse."""
+    """Return the machine after allocating the blocks. Bytes that the pod reuses are not taken again."""
     reusable = state.reusable.sizes_of(pod.uid)
     machine = state.machine
     for block in blocks:
