@@ -27,7 +27,7 @@ class MissingHugepages:
     @property
     def summary(self) -> str:
         return (
-            f"{self.resource} is missing on NUMA {numbers(self.lacking)}: the goal may place pods there, "
+            f"{self.resource} is missing on NUMA {numbers(self.lacking)}: numaplace may place pods there, "
             "far from their hugepages"
         )
 
