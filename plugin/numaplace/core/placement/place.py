@@ -1,13 +1,17 @@
 """Chooses the NUMA nodes for one request, and then the devices on them.
 
 The *candidates* are the smallest sets of NUMA nodes that can hold the request, each as a bit mask. The
-container's other needs rule out some of them (``together``), and the scores of KEP-6007 choose among the
-others. The next step depends on the devices' role (``partners``):
+container's other needs rule out some candidates (``together``). KEP-6007 scores the remaining candidates by
+how full they are, and the configured *strategy* prefers either the fullest or the emptiest.
+
+*Partners* are devices that should be near each other, usually a container's GPUs and NICs. The choice of the
+devices depends on their role among their partners (``partners``):
 
 - Devices without partners are picked from the chosen NUMA nodes (``pick``).
-- *Leaders*, usually GPUs, also come from the chosen NUMA nodes, but their match with the NICs counts first.
-- *Followers*, usually NICs, are matched with their leaders on any NUMA node. The chosen NUMA nodes only break
-  their ties.
+- *Leaders*, usually GPUs, also come from the chosen NUMA nodes. Among the GPUs there, those nearest to the
+  container's NICs are preferred.
+- *Followers*, usually NICs, are chosen near their leaders, and may come from any NUMA node. The chosen NUMA
+  nodes only decide between NICs that are equally near.
 
 A *bridge* is a set of GPUs that NVLink connects directly. A *port* is a group of devices with one link, such
 as the VFs of a PF. The *snapshot* is the node's allocation state (``core.state.snapshot``).
@@ -68,7 +72,7 @@ class PlacementContext:
     freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
     """The time in seconds at which each device became free. Devices that were never in use are absent."""
     links_first: bool = False
-    """Whether a vendor plugin has the last word, and will overrule GPUs that have fewer links than others."""
+    """Whether a vendor plugin makes the final choice, and always takes the GPUs with the most links."""
     interrupt: Interrupt = never
 
 
@@ -88,10 +92,10 @@ def place(request: DeviceRequest, context: PlacementContext) -> Placement:
     placer = partial(_Placer, request, context, available=available, must_include=must_include)
     placement = placer(sets={}).best()
     located, groups = context.located, context.located.direct_links
-    # If the vendor plugin would overrule these GPUs, choose again among the best-linked sets.
-    # numaplace infers the bridges from the plugin's responses, so it can mistake the GPUs of a NUMA node for
-    # a bridge. ``links.tiers`` omits such groups. If it is empty, and there are no XGMI hives (AMD's
-    # equivalent of bridges), the first placement stands.
+    # If the vendor plugin would overrule these GPUs, choose again among the best-linked sets. numaplace
+    # infers the bridges from the plugin's responses, so it can mistake the GPUs of a NUMA node for a bridge.
+    # ``links.tiers`` has the groups of linked GPUs without those false bridges. The first placement stands if
+    # no group remains there, and there are no XGMI hives (AMD's equivalent of bridges).
     if context.links_first and groups and (located.hives or located.links.tiers):
         if request.strict_mask:
             aligned = (one for one in available if index.mask.get(one, 0) & request.strict_mask)
@@ -106,8 +110,8 @@ def place(request: DeviceRequest, context: PlacementContext) -> Placement:
 class _Placer:
     """Places one request that has more devices to choose from than it needs.
 
-    ``available`` and ``must_include`` are disjoint, and have no duplicates. If there are ``sets`` of
-    best-linked GPUs (``best_linked``), the request gets one of them.
+    ``available`` and ``must_include`` are disjoint, and have no duplicates. ``sets`` may name the sets of
+    GPUs that have the most links (``best_linked``). If it does, the request gets one of those sets.
     """
 
     def __init__(
@@ -165,9 +169,9 @@ class _Placer:
         extra_criteria: dict[Criterion, tuple[Near, Measure]] = {}
         requester = request.requester
         if role.required:
-            # The worth of the match (``matching``) covers all criteria from GPUDIRECT_REACH to SAME_SWITCH.
-            # It accounts for the followers on any NUMA node, so they are left out of the container's other
-            # needs.
+            # ``search.worth`` rates how near the followers can be to the leaders. That one number covers all
+            # criteria from GPUDIRECT_REACH to SAME_SWITCH. It already considers the followers on every NUMA
+            # node, so the followers are removed from the container's other needs below.
             extra_criteria[Criterion.GPUDIRECT_REACH] = (
                 purpose,
                 lambda mask: (is_subset(mask, request.strict_mask), search.worth(mask)),
@@ -193,7 +197,10 @@ class _Placer:
         return self.placement(choice, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, purpose))
 
     def _runners_up(self, choice: MaskChoice, favored: Sequence[DeviceId]) -> list[DeviceId]:
-        """Rank the other devices of the chosen NUMA nodes, which may match better than ``favored`` ones."""
+        """Rank the devices of the chosen NUMA nodes that are not ``favored``.
+
+        One of these devices may be nearer to the followers than a favored device is.
+        """
         ranked = rank_devices(
             self._available,
             len(favored),
@@ -222,7 +229,8 @@ class _Placer:
         picked = pick_at(best, pools, index=index, freed_at=self._context.freed_at)
         mask = index.mask_of((*self._must_include, *picked.ids))
         if choice.mask and not all(port.mask & choice.mask for port in best):
-            # The match has overruled the chosen NUMA nodes, so their comparison is no longer the reason.
+            # Some of the best followers are outside the chosen NUMA nodes. So report the nearness to the
+            # leaders as the reason, instead of the comparison of the NUMA nodes.
             candidates = (Candidate(mask, preferred=True, score=0),)
             reasons = MaskReasons(choice.reasons.allocated_mask, near=Near.PARTNERS)
             choice = MaskChoice(mask, mask, Rule.PREFERRED, candidates, choice.available_mask, reasons)
@@ -233,7 +241,7 @@ class _Placer:
     def choose_mask(self, requester: Requester, extra_criteria: ExtraCriteria | None = None) -> MaskChoice:
         """Choose among the candidates, first by the container's needs and ``extra_criteria``, then by score.
 
-        The result has the reasons for which the other candidates lost.
+        The result also says why the other candidates lost.
         """
         masks, scorer = self._fitting.masks, self._scorer
         if not masks:
@@ -305,9 +313,10 @@ class _Placer:
     def _whole_links(self, mask: int) -> tuple[float, ...]:
         """Measure the links that the container gets on these NUMA nodes, and those that stay free.
 
-        The links that the container gets count most, and the links that stay free count least. With
-        ``prefer_closest``, the distance between the NUMA nodes ranks in between. So a container does not span
-        sockets only to leave a link to a later pod.
+        The result is a sort key. Its first part counts the links between the container's GPUs. With
+        ``prefer_closest``, the second part rates the distance between the NUMA nodes. The last part counts
+        the links between the GPUs that stay free. With this order, a container does not span sockets only to
+        leave a link to a later pod.
         """
         links, available = self._located.links, self._available
         pool = available & NO_IDS.union(*(self._index.on_node[node] for node in nodes_of(mask)))
@@ -344,7 +353,7 @@ class _Placer:
         return ports_in_order(pools, nodes=nodes, freed_at=self._context.freed_at)
 
     def _are_equally_near(self, devices: Ids, networks: Sequence[Network]) -> bool:
-        """Return whether no partner is nearer to one of these devices of a NUMA node than to another."""
+        """Return whether the devices, which share a NUMA node, are all equally near to each partner."""
         bridges = {use.port.site[Level.PHB] for network in networks for use in network.port_uses} - {""}
         sites = {port.site for port in self._located.by_port(devices)}
         return len(sites) < 2 or bridges.isdisjoint(site[Level.PHB] for site in sites)
@@ -379,8 +388,8 @@ class _Scorer:
     def filling_order(self, node: int) -> tuple[int, int]:
         """Return the sort key that takes devices from the fullest chosen NUMA node first, under any strategy.
 
-        The remaining devices then stay together on the emptiest NUMA node. In the study (``make study``), the
-        opposite order left the NUMA nodes less even than the kubelet's random choice, and aligned fewer later
-        pods.
+        The remaining devices then stay together on the emptiest NUMA node. The simulations of ``make study``
+        also tried the opposite order. It loaded the NUMA nodes less evenly than the kubelet's random choice
+        does, and fewer later pods were aligned.
         """
         return -self.aggregate(self.scores(1 << node)), node

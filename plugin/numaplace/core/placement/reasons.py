@@ -26,7 +26,7 @@ class PlacementOutcome(StrEnum):
 
 
 class Near(StrEnum):
-    """The reason for the devices' positions in the PCI tree, if some positions were better than others."""
+    """Why devices at some positions in the PCI tree were preferred to devices at other positions."""
 
     PARTNERS = "partners"
     """To match the container's other devices."""
@@ -69,11 +69,11 @@ class MaskReasons:
     allocated_mask: int = 0
     """The NUMA nodes of the container's earlier devices. It is set even if no candidate was ruled out."""
     lacking: Amounts = field(default_factory=dict)
-    """The resources that the container still needs, with their amounts, if some candidates lack them."""
+    """The amounts that the container still needs. Empty unless some candidates lost for lack of them."""
     is_guess: bool = False
     """Whether ``lacking`` was guessed from earlier containers, because the pod's spec is not known."""
     cpu_mask: int = 0
-    """The NUMA nodes of the container's future exclusive CPUs, if some candidates are not among them."""
+    """The NUMA nodes of the container's future exclusive CPUs; 0 unless they ruled out a candidate."""
     near: Near | None = None
     """Set if some candidates have a worse match of GPUs and NICs, fewer free CPUs, or worse links."""
 
@@ -107,15 +107,19 @@ class Placement:
     strategy: Strategy
     choice: MaskChoice = MaskChoice()
     equally_good: frozenset[DeviceId] = frozenset()
-    """The devices from which the last ids were picked. They are equal in NUMA nodes and in near NICs or GPUs.
+    """The devices that are interchangeable with the last devices in ``ids``.
 
-    A vendor plugin may choose among them. The set is empty if there was no choice.
+    They are on the same NUMA nodes, and are equally near to the container's NICs or GPUs. A vendor plugin may
+    choose among them. The set is empty if there was no choice.
     """
     by_vendor: bool = False
     """Whether the ids are the vendor plugin's choice."""
     near: Near | None = None
     vendor: VendorChoice | None = None
-    """The result of the call to the vendor plugin; ``None`` without a call, or if it has no preference."""
+    """The result of the call to the vendor plugin.
+
+    It is ``None`` if no call was made, or if the plugin has no preference.
+    """
     moved_to: int | None = None
     """The devices' NUMA nodes, if they are outside ``choice.mask``.
 

@@ -23,7 +23,10 @@ from numaplace.core.placement.upcoming import with_allocated
 
 
 def with_reusing_containers(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
-    """Add to an init container's request the other devices of the containers that will reuse its devices."""
+    """Extend an init container's request with the needs of the containers that will reuse its devices.
+
+    In the module's example, the request for the 8 VFs gets the app container's 8 GPUs as ``pending``.
+    """
     reusing = list(_reusing_containers(request))
     if not reusing:
         return request
@@ -45,15 +48,18 @@ def with_reusing_containers(request: DeviceRequest, node: NodeFacts) -> DeviceRe
 
 
 def with_reused(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
-    """Count the devices of other resources that the container will reuse as already allocated to it."""
+    """Treat the devices that the container will reuse from init containers as already allocated.
+
+    This concerns the container's other resources, and not the resource of this request.
+    """
     for name, ids in request.requester.reusable.items():
         needed = request.requester.pending.get(name)
         if needed and needed == len(ids):
             request = with_allocated(request, name, tuple(ids), node)
         elif needed:
-            # The container reuses only some of them, or needs more, so the resource stays among its
-            # unallocated (``pending``) requests. Only the NUMA nodes are noted here, and ``predicted_offer``
-            # treats the devices as must-include.
+            # The container needs fewer or more devices than the init containers left. So the resource stays
+            # among its unallocated (``pending``) requests. Only the NUMA nodes of the reusable devices are
+            # noted here. ``upcoming.predicted_offer`` later treats those devices as must-include.
             mask = union_of(node.masks(name).get(device, 0) for device in ids)
             mask |= request.requester.allocated_mask
             request = replace(request, requester=replace(request.requester, allocated_mask=mask))

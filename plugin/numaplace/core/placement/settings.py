@@ -41,10 +41,11 @@ class Headroom:
 class PlacementSettings:
     """The configuration's placement keys as values; ``config.placement`` builds them.
 
-    ``strategies`` overrides ``strategy`` for single resources. Resources that numaplace relays for a vendor
-    plugin are either in ``vendor_chooses`` or in ``numaplace_chooses``, depending on which of the two has the
-    last word on the devices. ``for_resource`` returns the ``strategy`` and ``chooser`` of one resource.
-    ``closeness`` says which resources form pairs, such as GPUs and NICs.
+    ``strategies`` overrides ``strategy`` for single resources. For some resources, numaplace forwards the
+    kubelet's calls to a vendor plugin. Such a resource is in ``vendor_chooses`` if the vendor plugin makes
+    the final choice of devices, and in ``numaplace_chooses`` if numaplace does. ``for_resource`` returns the
+    settings with the ``strategy`` and ``chooser`` of one resource. ``closeness`` says which resources form
+    pairs, such as GPUs and NICs.
     """
 
     strategy: Strategy = Strategy.NONE
@@ -70,10 +71,11 @@ class PlacementSettings:
     cpu_options: Mapping[str, str] = field(default_factory=dict)
     shared_min: int | None = None
 
-    # The following fields are for steering. With ``trusted``, only the declared ``requests`` are expected to
-    # arrive. With ``always``, pods of mixed sizes are steered too, although a steered pod may then take the
-    # room that a later pod needs. If a decision needs more than ``max_predictions`` predictions of the
-    # kubelet's choice, all devices keep their NUMA nodes.
+    # The following fields are for steering. ``requests`` are the pod requests that the operator has declared.
+    # With ``trusted``, steering assumes that no pod makes any other request. With ``always``, numaplace
+    # steers even if pods differ in size, although a steered pod may then take the room that a later pod
+    # needs. If a decision needs more than ``max_predictions`` predictions of the kubelet's choice, the pod is
+    # not steered.
     requests: tuple[Request, ...] = ()
     trusted: bool = False
     headroom: Headroom = field(default_factory=Headroom)
@@ -93,7 +95,10 @@ class PlacementSettings:
 
     @property
     def cpus_follow(self) -> bool:
-        """Whether, in NRI's exclusive mode, CPUs and memory follow the container's GPUs, or else its NICs."""
+        """Whether NRI's exclusive mode takes CPUs and memory from the NUMA nodes of the container's GPUs.
+
+        For a container without GPUs, the NUMA nodes of its NICs are used instead.
+        """
         return not self.strict and self.closeness != CLOSENESS_OFF
 
     def for_resource(self, resource: ResourceName) -> PlacementSettings:
@@ -106,8 +111,8 @@ class PlacementSettings:
     def options_for(self, pod: Pod | None, resources: Collection[ResourceName] = ()) -> PolicyOptions:
         """Return the options for a decision about these device resources.
 
-        The strategy comes from the pod's annotation. Without one, it is the strategy of the resources if they
-        all have the same, and otherwise ``strategy``.
+        The pod's annotation decides the strategy. Without an annotation, the resources' own strategy applies,
+        provided that they all have the same strategy. If they differ, the field ``strategy`` applies.
         """
         options = self.options
         if self.strategies and len(strategies := self.strategies_of(resources)) == 1:

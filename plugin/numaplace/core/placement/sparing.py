@@ -1,9 +1,9 @@
 """Keeps pairs of a free GPU and a free NIC intact when a container needs only GPUs, or only NICs.
 
-A free GPU and a free NIC are a *pair* in each *area* that they share: a card, a PCIe switch or a root port.
-Taking a device *costs* a pair if its area has no more free devices than free partners of the other kind. For
-example, a switch has two free GPUs and one free NIC. The first GPU costs nothing, and the second costs the
-pair.
+An *area* is a card, a PCIe switch or a root port. A free GPU and a free NIC form a *pair* in each area that
+contains both. The *partners* of GPUs are NICs, and the partners of NICs are GPUs. Taking a device *costs* a
+pair if it leaves the area with fewer free devices of its kind than free partners. For example, a switch has
+two free GPUs and one free NIC. The first GPU costs nothing, and the second costs the pair.
 """
 
 from __future__ import annotations
@@ -18,7 +18,10 @@ Sites = Mapping[Site, int]
 """The number of devices at each site, which is a position in the PCI tree."""
 
 _COSTS = (1, 1, 1000)
-"""The cost of a pair in a card, a switch and a root port. Beyond a root port, GPUDirect RDMA is not used."""
+"""The cost of a pair in a card, a switch and a root port.
+
+The pair of a root port costs most, because GPUDirect RDMA is not used between different root ports.
+"""
 
 
 class Sparing:

@@ -1,4 +1,4 @@
-"""Treats containers of a pod as one *team* if some request only GPUs, and others only the NICs for them.
+"""Treats a pod's containers as one *team* if some request only GPUs, and others request only NICs.
 
 Multus's injector adds all VFs to a pod's first container, even if another container has the GPUs. The
 containers share the pod's network, so these VFs should still be near the GPUs.
@@ -18,7 +18,7 @@ from numaplace.core.placement.call import DeviceRequest, NodeFacts
 
 
 def with_team(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
-    """Count the devices that the team's other containers have or still need as this container's own."""
+    """Return the request as if its container also requested the devices of the team's other containers."""
     requester = request.requester
     if requester.pod is None or requester.container is None:
         return request
@@ -35,11 +35,11 @@ def with_team(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
 def _team_of(
     pod: Pod, container: str, closeness: Closeness, kinds: Mapping[ResourceName, DeviceKind]
 ) -> list[tuple[Container, ResourceName]]:
-    """Return the other containers of a container's team, once for each of their paired resources.
+    """Return the other members of the container's team, as pairs of a container and one of its resources.
 
-    A sidecar or app container belongs to the team if it requests a resource without that resource's
-    *partner*, such as GPUs without NICs, while another container requests only the partner. The result is
-    empty if ``container`` is not in the team.
+    *Partners* are resources whose devices should be near each other, such as GPUs and NICs. Two sidecars or
+    app containers are in the team if one requests a resource without its partner, and the other requests only
+    that partner. The result is empty if ``container`` is not in the team.
     """
     if len(pod.in_order) == 1:
         return []

@@ -25,14 +25,14 @@ NEAR = {
     Near.LINKED_GPUS: "; linked devices are left to larger requests",
     Near.CPUS: "; of the devices there, those beside free CPUs",
 }
-"""Added to the sentence if the devices' positions mattered within the chosen NUMA nodes."""
+"""The clauses that ``why`` appends if PCI positions decided among the devices of the chosen NUMA nodes."""
 BEST_MASK = {
     Near.PARTNERS: "nearest to the container's other devices: {}",
     Near.FREE_PARTNERS: "{} has the best match with free devices that the container also needs",
     Near.LINKED_GPUS: "{} keeps the most linked GPUs together",
     Near.CPUS: "{} has the most free CPUs for the container",
 }
-"""The sentence for the case that the devices' positions decided the choice of NUMA nodes.
+"""The sentences that ``why`` uses if the devices' PCI positions decided the choice of NUMA nodes.
 
 The chosen NUMA nodes replace the braces.
 """
@@ -49,7 +49,7 @@ def amount_text(name: ResourceName, amount: int) -> str:
 
 
 def scores_text(scores: Mapping[int, int]) -> str:
-    """Return a text such as ``NUMA 1 scores 12, NUMA 0 37`` for scores by NUMA mask, in their order."""
+    """Return a text such as ``NUMA 1 scores 12, NUMA 0 37``. ``scores`` maps NUMA masks to scores."""
     verbs = ("" if number else "scores " for number in range(len(scores)))
     return ", ".join(
         f"{numa_text(mask)} {verb}{score}" for verb, (mask, score) in zip(verbs, scores.items(), strict=True)

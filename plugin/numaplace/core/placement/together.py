@@ -28,14 +28,16 @@ def keep_together(
     snapshot: Snapshot | None,
     extra_criteria: ExtraCriteria,
 ) -> tuple[Sequence[int], MaskReasons]:
-    """Return the masks that are best by each ``Criterion`` in turn, and the reasons why the others lost.
+    """Return the best masks, and the reasons why the other masks lost.
 
-    The container's unallocated requests (``requester.pending``) count only for resources that the snapshot of
-    the node's allocations knows.
+    The criteria apply in the order of ``Criterion``, and each keeps only the masks that meet it best.
+
+    The container's unallocated requests (``requester.pending``) are checked against ``snapshot``, which has
+    the node's allocations. A resource that is not in the snapshot is ignored.
 
     Under the Topology Manager policy ``none``, the kubelet takes CPUs and memory without regard to the
-    devices. So CPUs and memory can only end up beside the devices if enough of both are free there.
-    docs/internals/results.md has the effect of this preference.
+    devices. So CPUs and memory can only end up beside the devices if the devices' NUMA nodes have enough free
+    CPUs and memory. docs/internals/results.md shows how much it helps to prefer such NUMA nodes.
     """
     allocated_mask, cpu_mask = requester.allocated_mask, requester.cpu_mask
     tallies, states = (snapshot.tallies, snapshot.device_states) if snapshot else ({}, {})

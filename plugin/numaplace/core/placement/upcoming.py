@@ -1,8 +1,9 @@
 """Predicts the kubelet's GetPreferredAllocation calls for a container's other resources.
 
-The kubelet makes these calls in random order, so the call for a NIC can come before the call for the GPU that
-it should follow. With the predicted request, ``decide`` chooses such a *leader* first. A resource is
-*pending* if the container requests it and has not got it yet.
+The kubelet makes these calls in random order, so the call for a NIC can come before the call for the
+container's GPU. But the NIC should *follow* the GPU, that is, be chosen near it. The GPU is called the NIC's
+*leader*. So ``decide`` first chooses a GPU for the predicted call, and then a NIC near that GPU. A resource
+is *pending* if the container requests it and has not got it yet.
 """
 
 from __future__ import annotations
@@ -20,9 +21,11 @@ from numaplace.core.placement.partners import free_devices
 
 
 def vendors_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
-    """Return the container's resource whose NUMA nodes numaplace cannot decide alone (``Resource.leads``).
+    """Return a resource of the container whose devices may end up outside the preferred NUMA nodes.
 
-    If there are several, GPUs come first. The result is ``None`` if the container's spec is not known.
+    That happens, for example, if a vendor plugin overrules numaplace (``Resource.leads``). The container's
+    other devices then have to follow that resource. If there are several such resources, GPUs come first. The
+    result is ``None`` if the container's spec is not known.
     """
     if request.requester.requested is None:
         return None
@@ -35,7 +38,7 @@ def vendors_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | No
 
 
 def own_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
-    """Return a pending resource that the request's devices have to follow, such as the GPUs of NICs."""
+    """Return a pending resource that the request's devices have to follow. NICs follow GPUs, for example."""
     closeness, kinds = node.resources[request.resource].settings.closeness, kinds_of(node.located)
     upcoming = closeness.partners_of(request.resource, kinds).keys() & request.requester.pending.keys()
     return min((name for name in upcoming if closeness.leads(name, request.resource, kinds)), default=None)
@@ -44,7 +47,10 @@ def own_leader(request: DeviceRequest, node: NodeFacts) -> ResourceName | None:
 def upcoming_request(
     request: DeviceRequest, node: NodeFacts, resource: ResourceName | None
 ) -> DeviceRequest | None:
-    """Predict the request for another resource; ``None`` if it is not pending, or has too few devices."""
+    """Predict the request for another resource of the container.
+
+    Return ``None`` if that resource is not pending, or has too few free devices.
+    """
     requester = request.requester
     if resource is None or resource == request.resource or resource not in requester.pending:
         return None
@@ -87,7 +93,8 @@ def predicted_offer(
 
     This follows the kubelet's device manager (``core.managers.devices``). The devices of init containers are
     reused first. If the Topology Manager's NUMA nodes have enough free devices, only those are available.
-    Otherwise they all become must-include, and the free devices of the other NUMA nodes are available.
+    Otherwise all free devices of those NUMA nodes become must-include, and the free devices of the other NUMA
+    nodes are available.
     """
     must_include = frozenset(sorted(request.requester.reusable.get(resource, NO_IDS))[:size])
     if len(must_include) == size:

@@ -1,12 +1,14 @@
 """Combines numaplace's placement with the preference of a vendor's device plugin.
 
 The plugin knows things that its device list does not show: links between GPUs, the load of shared cards, or
-the card that its own scheduler has reserved. With ``vendor_first``, it therefore gets all available devices,
-in an order that makes it break its ties as numaplace prefers.
+the card that its own scheduler has reserved. ``vendor_first`` therefore passes all available devices to the
+plugin. It lists numaplace's preferred devices first, so that the plugin takes them if it has no reason to
+take others.
 
 Some plugins ignore the order. Such a plugin is called again with only numaplace's best devices, but only if
 that cannot harm the container. It is harmless in three cases: the container requests one whole device, the
-devices have no links, or numaplace's GPUs have as many XGMI links as the plugin's GPUs.
+devices have no links, or the GPUs that numaplace chose have as many XGMI links as those that the plugin
+chose. XGMI is AMD's direct link between GPUs.
 """
 
 from __future__ import annotations
@@ -44,12 +46,12 @@ def vendor_first(
     chosen = _accept(placed, full_call, (yield full_call), index)
     lossless = sharing.unlinked or (call.size == 1 and sharing.whole)
     if not lossless and sharing.whole and _is_as_linked(placement.ids, chosen.ids, hives=hives, index=index):
-        # Offer only numaplace's own GPUs. Among equally good ones, the plugin would take the lowest PCI
-        # addresses, which may break up an idle group of linked GPUs.
+        # Offer only the GPUs that numaplace chose. Given a choice of equally good GPUs, the plugin would take
+        # those with the lowest PCI addresses. That could break up an idle group of linked GPUs.
         lossless, placement = True, replace(placement, equally_good=NO_IDS)
     if chosen.by_vendor and lossless and not _is_as_good(chosen.ids, placement):
-        # If the plugin insists on its first choice, such as a card that its scheduler has reserved, it
-        # returns no usable device here, and the first response stands.
+        # The plugin may insist on its first choice, such as a card that its scheduler has reserved. Its
+        # second response then has no usable device, and the first response stands.
         narrow = _narrowed_call(placement, call, index)
         second = _accept(placement, narrow, (yield narrow), index)
         if second.by_vendor:
@@ -68,7 +70,10 @@ def numaplace_first(placement: Placement, call: PreferredCall, index: DeviceInde
 def _is_as_linked(
     placed: Sequence[DeviceId], vendor_ids: Sequence[DeviceId], *, hives: Sequence[Ids], index: DeviceIndex
 ) -> bool:
-    """Return whether numaplace's GPUs have at least the XGMI links of the plugin's, on no more NUMA nodes."""
+    """Return whether numaplace's GPUs (``placed``) are as well linked as the plugin's (``vendor_ids``).
+
+    numaplace's GPUs must have at least as many XGMI links, and must not span more NUMA nodes.
+    """
     return (
         NO_IDS.union(*hives).issuperset(vendor_ids)
         and linked_pairs(placed, hives) >= linked_pairs(vendor_ids, hives)
@@ -109,7 +114,7 @@ def _is_as_good(ids: Sequence[DeviceId], placement: Placement) -> bool:
 
 
 def _with_ids(placement: Placement, ids: tuple[DeviceId, ...], index: DeviceIndex) -> Placement:
-    """Return the placement with other devices, without the reasons that do not hold for them."""
+    """Replace the placement's devices with ``ids``, and drop the reasons that no longer apply."""
     if _is_as_good(ids, placement):
         return replace(placement, ids=ids)
     masks = [mask for device in ids if (mask := index.mask.get(device, 0))]

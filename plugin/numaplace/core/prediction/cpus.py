@@ -19,20 +19,22 @@ from numaplace.util.errors import AllocationError
 MOST_DISTRIBUTED_NODES = 8
 """The largest number of NUMA nodes for which CPUs are predicted under ``distribute-cpus-across-numa``.
 
-With that option, the CPU manager tries all sets of NUMA nodes, and for each set all subsets that could
-provide the remainder. That takes a few milliseconds on 8 nodes, hundreds on 16, and practically forever on
-36.
+With that option, the CPU manager tries all sets of NUMA nodes, and divides the CPUs evenly over each set. If
+some CPUs are left over, it also tries all subsets that could provide them. That takes a few milliseconds on 8
+nodes, hundreds on 16, and practically forever on 36.
 """
 
 
 def cpus_ahead(
     policy: CpuPolicy, state: CpuState, pod: Pod, container: str, *, topology: NumaTopology
 ) -> int:
-    """Return the mask of the NUMA nodes of the CPUs that the named container will get; 0 if none or unknown.
+    """Return the NUMA nodes from which the container will get its exclusive CPUs, as a bit mask.
+
+    The mask is 0 if the container gets no exclusive CPUs, or if they cannot be predicted.
 
     The result is only valid under Topology Manager policy ``none``. It ignores CPUs that a finished init
-    container left for reuse, because a state that is rebuilt from PodResources (``state.cpu_state_of``) does
-    not have them.
+    container left for reuse. The reason is that ``state`` is rebuilt from PodResources
+    (``state.cpu_state_of``), which does not show init containers.
     """
     found = next((one for one in pod.in_order if one.name == container), None)
     if found is None or _takes_long(policy):

@@ -1,9 +1,10 @@
-"""Quickly predicts the kubelet's result for many requests and withheld sets, in one state of the node.
+"""Makes many fast predictions of the kubelet's admission, all for the same state of the node.
 
 A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
 *Steering* (``core.steering``) tries many such sets, to find one under which the kubelet picks the NUMA nodes
-that the strategy prefers. This module's results equal those of the *plain prediction*, ``predict``, which
-runs the ported managers and is much slower.
+that the strategy prefers. This module gives the same results as the *plain prediction*, ``predict``. That
+function runs Python ports of the kubelet's resource managers, and is much slower. A *mask* is a set of NUMA
+nodes, with one bit for each.
 
 Two shortcuts give the speed. The hints for CPUs and memory do not depend on the withheld set, so they are
 computed once per request. And if some mask is preferred by all resources, the best hint follows from the
@@ -11,9 +12,10 @@ preferred masks alone. The plain prediction is still needed in three cases:
 
 - No mask is preferred by all resources, and the policy ``best-effort`` admits the pod anyway.
 - No set of NUMA nodes has the memory of the whole pod, so its containers are placed one by one.
-- The CPU manager has the option ``align-by-socket``, whose preferred masks differ in width.
+- The CPU manager has the option ``align-by-socket``, under which preferred masks can have different numbers
+  of NUMA nodes.
 
-Each prediction is charged to a ``Budget``, and a plain one costs more.
+Each prediction is charged to a ``Budget``. A plain prediction costs more than a fast prediction.
 """
 
 from __future__ import annotations
@@ -41,8 +43,9 @@ PLAIN_COST = 120
 PLAIN_MASK_PAIRS_PER_PREDICTION = 40
 """The cost of a plain prediction, in units of one fast prediction (measured at 20 µs).
 
-``PLAIN_COST`` is for running the managers. The merge adds, for each resource, a cost that grows with the
-square of the number of masks. On 8 NUMA nodes, that exceeds the default budget.
+``PLAIN_COST`` is the cost of running the managers. Merging their hints adds a cost for each resource, which
+grows with the square of the number of masks. On 8 NUMA nodes, a single plain prediction can exceed the
+default budget.
 """
 
 ALLOCATION_COST = 15
@@ -154,8 +157,8 @@ class Forecast:
     def check_budget(self, units: Iterable[Request]) -> None:
         """Raise ``OutOfBudgetError`` early if even the minimum work for these requests exceeds the budget.
 
-        The minimum is two plain predictions, with and without the strategy, for each request that has no
-        shortcut.
+        Each request to which the shortcuts do not apply needs at least two plain predictions: one with the
+        strategy, and one without it.
         """
         plain = [unit for unit in units if self._is_plain(unit, NOTHING_WITHHELD)]
         self._budget.demand(2 * sum(map(self._plain_cost, plain)))
@@ -224,7 +227,7 @@ class Forecast:
         return self._fixed[unit]
 
     def _never_fits(self, unit: Request) -> bool:
-        """Return whether no mask helps: the node lacks what is requested, or SMT alignment forbids it."""
+        """Return whether the request exceeds the node's free resources, or fails the SMT alignment check."""
         if unit not in self._never:
             self._never[unit] = self._lacks_resources(unit)
         return self._never[unit]
@@ -257,7 +260,10 @@ class Forecast:
         return False
 
     def _best(self, unit: Request, masks: Iterable[int], criteria: Criteria) -> int:
-        """Return the winner of ``compare`` among preferred masks, which are equally wide."""
+        """Return the mask that the Topology Manager would choose among these preferred masks.
+
+        The masks all have the same number of NUMA nodes.
+        """
         rising = sorted(masks)
         if criteria.distance is not None and len(rising) > 1:
             closest = min(map(criteria.distance, rising))

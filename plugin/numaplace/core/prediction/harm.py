@@ -15,9 +15,9 @@ from numaplace.core.model.names import ResourceName
 class Prediction:
     """The outcome of one Topology Manager decision, for a container or a pod (``Request.units``).
 
-    ``reason`` is the kubelet's reason for a rejection. ``mask`` is the NUMA affinity, if any. It is
-    ``preferred`` if it is as narrow as the hardware allows. ``aligned`` counts, by resource, the exclusive
-    CPUs, bytes and devices that are certain to come from these NUMA nodes.
+    ``reason`` is the kubelet's reason for a rejection. ``mask`` is the NUMA affinity as a bit mask, if there
+    is an affinity. ``preferred`` says that the mask has as few NUMA nodes as the hardware allows. ``aligned``
+    counts, by resource, the exclusive CPUs, bytes and devices that are certain to come from these NUMA nodes.
     """
 
     admitted: bool
@@ -43,9 +43,10 @@ class Harm(StrEnum):
 def harm(outcome: Prediction, *, instead_of: Prediction) -> Harm | None:
     """Return how ``outcome`` is worse than ``instead_of``, or ``None`` if it is not worse.
 
-    To be no worse, ``outcome`` must agree with ``instead_of`` on whether the request is admitted. If the
-    request is admitted, the mask of ``outcome`` must also be no wider, must be preferred if the mask of
-    ``instead_of`` is, and must supply at least as much of each resource.
+    To be no worse, ``outcome`` must agree with ``instead_of`` on whether the request is admitted. If both
+    admit it, three more conditions apply. The mask of ``outcome`` must not have more NUMA nodes. It must be
+    preferred if the mask of ``instead_of`` is preferred. And ``outcome`` must align at least as much of each
+    resource.
     """
     before = instead_of
     if outcome.admitted != before.admitted:

@@ -25,13 +25,14 @@ from numaplace.util.errors import InputError
 class KubeletModel:
     """What is known about the kubelet. ``policy``, ``cpu`` and ``memory`` are ``None`` if they are unknown.
 
-    - ``problem`` is a clause that says why one of those is unknown.
+    - ``problem`` says why ``policy``, ``cpu`` or ``memory`` is unknown. It is a clause for use in a sentence.
     - ``options`` are the Topology Manager's policy options.
     - ``steerable`` are the resources whose published topology numaplace may change, to influence the
-      kubelet's choice of NUMA nodes (``core.steering``). The hints of the other resources count in
-      predictions too.
-    - ``hints_over_all_nodes`` makes device hints include NUMA nodes without devices, as before 1.36. That
-      matters only under ``best-effort``, where ``Forecast.worse`` checks both behaviors.
+      kubelet's choice of NUMA nodes (``core.steering``). Predictions use the hints of all resources, whether
+      or not they are steerable.
+    - ``hints_over_all_nodes`` makes device hints include NUMA nodes without devices, as they did before
+      Kubernetes 1.36. That matters only under ``best-effort``, where ``Forecast.worse`` checks both
+      behaviors.
     - ``minor`` is the kubelet's minor version, or 0 if it is not known.
     - ``shared`` are the resources in which several devices stand for one card, such as the time slices of a
       GPU.
@@ -55,7 +56,11 @@ class KubeletModel:
 
 
 def model_of(view: NodeView, options: PolicyOptions | None = None) -> KubeletModel:
-    """Return the model for a view of the node. Under NRI, it describes numaplace's own managers."""
+    """Return the model for a view of the node.
+
+    If numaplace's NRI plugin assigns the CPUs, the model describes numaplace's managers instead of the
+    kubelet's.
+    """
     allocatable, policy = view.allocatable, view.policy
     cpu: CpuPolicy | None = view.cpu_policy if allocatable.cpus else NoneCpuPolicy()
     if isinstance(cpu, StaticCpuPolicy) and view.nri:
@@ -99,7 +104,8 @@ def memory_policy_from(
     """Return the memory manager's policy, with each NUMA node's memory taken from ``allocatable``.
 
     The kubelet reports one block per NUMA node and type under ``Static``, and no blocks under ``None``. The
-    result is ``None`` if the blocks contradict ``static``, or if one is not on exactly one known NUMA node.
+    result is ``None`` if the blocks contradict ``static``, or if any block does not name exactly one known
+    NUMA node.
     """
     if static != bool(allocatable.memory):
         return None

@@ -15,8 +15,9 @@ from numaplace.core.prediction.request import Request
 def request_of(pod: Pod, scope: Scope) -> Request:
     """Return what a pod requests, as the Topology Manager counts it under the scope.
 
-    Under the scope ``pod``, a pod with init containers becomes a single request for the most that it needs at
-    one time. Otherwise each container keeps its own request.
+    Under the scope ``pod``, a pod with init containers becomes a single request. That request has the largest
+    amount of each resource that the pod needs at any one time. In all other cases, each container keeps its
+    own request.
     """
     if scope is Scope.POD and pod.init_containers:
         return _without_empty(Request.of(amounts_of(pod, None)))
@@ -24,9 +25,11 @@ def request_of(pod: Pod, scope: Scope) -> Request:
 
 
 def managed_part(request: Request, node: KubeletModel) -> Request:
-    """Return the request without its CPUs and memory, unless a static manager of the node pins them.
+    """Return the part of the request that the kubelet's managers assign to NUMA nodes.
 
-    After that, a pod's spec gives the same request as its entry in the PodResources List.
+    Devices always remain. CPUs remain only under the static CPU policy, and memory only under the static
+    memory policy. The PodResources List shows the same resources, so the result can be compared with a pod's
+    entry there.
     """
     cpus = isinstance(node.cpu, StaticCpuPolicy)
     memory = isinstance(node.memory, StaticMemoryPolicy)

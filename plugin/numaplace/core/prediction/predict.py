@@ -1,7 +1,8 @@
-"""The plain prediction: loads the ported managers with the node's state, and lets them admit a request.
+"""Predicts the admission of a request by running Python ports of the kubelet's resource managers.
 
-It is correct for every request, but as slow as a kubelet. ``Forecast`` gets the same results faster, and
-falls back to this module.
+The managers (``core.managers``) are first loaded with the node's state. This *plain prediction* is correct
+for every request, but as slow as a kubelet. ``Forecast`` gets the same results faster, and falls back to this
+module.
 """
 
 from __future__ import annotations
@@ -78,9 +79,10 @@ class LoadedKubelet:
         return admit(pod, (devices, self.cpu, self.memory), merge=manager.merge, scope=manager.scope)
 
     def aligns_without_reuse(self, pod: Pod, container: Container) -> bool:
-        """Return whether the Topology Manager would now accept the container as the first of another pod.
+        """Return whether the Topology Manager would accept the container if it had no resources to reuse.
 
-        The init containers of ``pod`` then keep their resources, but no longer restrict the hints.
+        The check treats the container as the first container of another pod. The init containers of ``pod``
+        then keep their resources, but no longer restrict the hints.
         """
         other_pod, merge = replace(pod, uid=_OTHER_POD), self._topology_manager.merge
         providers = self.kubelet.devices, self.cpu, self.memory
@@ -131,10 +133,12 @@ def predict(
     withheld: Withheld = NOTHING_WITHHELD,
     options: PolicyOptions | None = None,
 ) -> Prediction:
-    """Return what the kubelet does with a request, which must be a single one of ``Request.units``.
+    """Return what the kubelet does with a request.
 
-    ``options`` replace the kubelet's own; with a strategy, they model a kubelet that implements KEP-6007. The
-    node's policies must be known, that is, not ``None``.
+    The request must need only one decision of the Topology Manager (``Request.units``).
+
+    ``options`` replace the kubelet's policy options. If they have a strategy, they model a kubelet that
+    implements KEP-6007. The node's policies must be known, that is, not ``None``.
     """
     pod = request.pod()
     managers = LoadedKubelet(node, state, withheld=withheld, merge=_merge_of(node, options or node.options))

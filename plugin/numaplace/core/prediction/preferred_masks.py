@@ -1,9 +1,10 @@
-"""Computes only the preferred NUMA masks of each resource, which is much faster than all of its hints.
+"""Computes only the preferred hints of each resource, which is much faster than computing all hints.
 
-A merged hint is preferred only if all its hints are preferred and name the same nodes
-(``merge.merge_permutation``), and a preferred hint beats all others. So if the resources have a preferred
-mask in common, their other hints can be ignored. For a request that fits one NUMA node, that leaves at most
-one mask per node.
+A hint has a *mask*, which is a set of NUMA nodes with one bit for each. The Topology Manager merges one hint
+of each resource (``merge.merge_permutation``). The result is preferred only if all those hints are preferred
+and have the same mask. A preferred result beats all others. So if the resources have a preferred mask in
+common, their other hints can be ignored. For a request that fits one NUMA node, at most one mask per NUMA
+node has to be considered.
 
 A resource's preferred masks for a request are called its *offer*. These are the preferred masks that
 ``device_hints``, ``cpu_hints`` and ``calculate_hints`` give for a pod that holds nothing yet. The tests
@@ -189,7 +190,8 @@ def device_offer(groups: DeviceGroups, size: int, *, withheld: int, known: int) 
 def _least_width(total: Iterable[tuple[int, int]], nodes: tuple[int, ...], size: int) -> int:
     """Return a lower bound for the number of NUMA nodes that together have ``size`` devices.
 
-    It counts each node's devices separately, so a device on several nodes can only make the bound lower.
+    A device that belongs to several NUMA nodes is counted once for each of them. That can only lower the
+    result, so it is still a lower bound.
     """
     by_node = sorted((_touching(total, 1 << node) for node in nodes), reverse=True)
     return next((width for width, sum_ in enumerate(accumulate(by_node), 1) if sum_ >= size), len(nodes))

@@ -81,11 +81,14 @@ class Reuse:
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
-    """Why a pod was rejected. ``reason`` is the kubelet's. ``container`` is empty under the scope ``pod``.
+    """Why a pod was rejected.
+
+    ``reason`` is the reason that the kubelet reports. ``container`` is empty under the scope ``pod``.
 
     If a resource manager rejected the pod, ``error`` is its message, and ``failed`` are the resources
-    concerned. Both are empty if the Topology Manager rejected it. ``reuse`` is set only if the Topology
-    Manager would accept the container if it did not have to reuse the resources of init containers.
+    concerned. Both are empty if the Topology Manager rejected it. ``reuse`` is set only if the resources of
+    init containers caused the rejection. That is, the Topology Manager would accept the container if it did
+    not have to reuse them.
     """
 
     reason: str
@@ -123,7 +126,7 @@ def rejection_of(outcome: Outcome, pod: Pod, managers: LoadedKubelet | None = No
 
 
 def _fatal_reuse(managers: LoadedKubelet, pod: Pod, container: Container) -> Reuse | None:
-    """Return what the rejected container must reuse, if that alone keeps it from being aligned."""
+    """Return the init containers' resources that the container must reuse, if they caused its rejection."""
     left = {
         (one.name, resource): mask
         for one in pod.init_containers
@@ -210,7 +213,10 @@ def rejection_text(outcome: Outcome, pod: Pod) -> str:
 
 
 def clause(rejection: Rejection) -> str:
-    """Return the container and where each of its resources fits, or the manager's error."""
+    """Return a clause that names the rejected container, and says where each of its resources fits.
+
+    If a resource manager rejected the container, the clause has that manager's error instead.
+    """
     subject = f"container {rejection.container}" if rejection.container else "the pod"
     if rejection.error:
         failed = (need for need in rejection.needs if need.resource in rejection.failed)

@@ -62,9 +62,9 @@ class Request:
     def units(self, scope: Scope) -> tuple[Request, ...]:
         """Split the request into *units*, each of which gets one decision of the Topology Manager.
 
-        A unit is the whole pod under the scope ``pod``, and one container under the scope ``container``. In
-        the second case, numaplace can update the devices' published topology (``core.steering``) before the
-        next container is admitted.
+        Under the scope ``pod``, the whole pod is one unit. Under the scope ``container``, each container is a
+        unit, and numaplace can update the devices' published topology (``core.steering``) before the next
+        container is admitted.
         """
         if scope is Scope.POD or len(self.containers) == 1:
             return (self,) if self.containers else ()
@@ -100,6 +100,9 @@ def _container(name: str, amounts: dict[ResourceName, int], *, placed: bool) -> 
 
 
 def seen_requests(pods: Iterable[PodUse]) -> tuple[Request, ...]:
-    """Return the distinct requests that the pods' allocations show. Pods without allocations are skipped."""
+    """Derive a request from each pod's allocations, and return the distinct requests.
+
+    Pods without allocations are skipped.
+    """
     found = (Request.of(*filter(None, map(amounts_in, pod.containers))) for pod in pods)
     return tuple(dict.fromkeys(one for one in found if one.containers))

@@ -2,8 +2,9 @@
 
 PodResources omits init containers, the shared pool and UIDs. So the states of the CPU and memory managers are
 derived from the containers' exclusive CPUs and memory blocks. If those contradict the kubelet's
-configuration, the result is a ``StateUnknown`` with the reason, and steering (``core.steering``) must not
-withhold any device's topology from the kubelet.
+configuration, the result is a ``StateUnknown`` with the reason. numaplace then cannot predict the kubelet,
+and must not try to influence its choice of NUMA nodes. That influence is called *steering*, and works by
+withholding the topology of some devices (``core.steering``).
 """
 
 from __future__ import annotations
@@ -67,8 +68,8 @@ class ManagersState:
     - ``unsettled`` is the mask of the NUMA nodes on which a container under admission may still take an
       unknown amount. Their free amounts are only upper bounds.
     - ``unseen`` are amounts that init containers may hold in addition.
-    - ``snapshot``, if known, says which pod has which resources. It is kept whole, because summarizing it
-      takes a millisecond with 60 pods, and only ``held_by_others`` needs that.
+    - ``snapshot``, if known, says which pod has which resources. Only ``core.steering.guess.held_by_others``
+      needs a summary of it. That summary takes a millisecond with 60 pods, so it is not computed in advance.
     """
 
     devices: Mapping[ResourceName, DeviceGroups]
@@ -90,7 +91,7 @@ NOT_KNOWN = StateUnknown("the kubelet's managers are not known")
 
 
 class _UnknownError(Exception):
-    """Carries the clause of ``StateUnknown``."""
+    """Its message becomes ``StateUnknown.what``."""
 
 
 def state_of(
@@ -102,8 +103,9 @@ def state_of(
 
     The snapshot lacks the free but unhealthy devices of resources that numaplace does not serve. The kubelet
     counts such devices when it determines the preferred number of NUMA nodes, but omitting them is harmless.
-    If the kubelet admits a request, it uses devices that the snapshot has, so the prediction is right. If the
-    kubelet rejects a request that seems to fit, it would do so whichever topology steering withholds.
+    If the kubelet admits a request, it uses devices that the snapshot has, so the prediction is right. The
+    kubelet may also reject a request that seems to fit. But it would reject that request with or without
+    steering.
     """
     try:
         _check_no_pod_level(snapshot.pods)
@@ -233,7 +235,7 @@ def _with_block(machine: MachineMemory, block: MemoryBlock, *, count: int) -> Ma
 
 
 def _check_capacity(snapshot: Snapshot, policy: StaticMemoryPolicy) -> None:
-    """Raise if the kubelet reports other allocatable memory than its configuration implies."""
+    """Raise if the allocatable memory that the kubelet reports does not match its configuration."""
     for type_, sums in policy.capacity.sums.items():
         tally = snapshot.tallies.get(type_)
         groups = () if tally is None else tally.groups

@@ -1,8 +1,8 @@
-"""Estimates the least and the most that init containers may hold, which PodResources never lists.
+"""Estimates a range for the resources that init containers hold. PodResources never lists them.
 
 Devices and CPUs that no later container reuses stay allocated until the pod terminates (``devicesToReuse``,
 ``updateCPUsToReuse``). Memory is released when the next container starts (``memorymanager.AddContainer``),
-and a restarted kubelet allocates all of it again.
+but a restarted kubelet allocates the memory of all init containers again.
 
 A ``ManagersState`` is the optimistic end of that range: it counts only the amounts that are certainly
 allocated. ``worst_end`` gives the other end, in which all possible amounts are allocated.
@@ -75,7 +75,11 @@ def _not_reused(uses: Iterable[tuple[bool, int]]) -> int:
 
 
 def with_unseen(node: KubeletModel, state: ManagersState, found: Iterable[Unseen]) -> ManagersState:
-    """Return the state with the certain amounts allocated, and the rest in ``unseen``."""
+    """Add the amounts in ``found`` to the state.
+
+    An amount that is certainly held on one NUMA node becomes allocated. An amount that is only possibly held,
+    or whose NUMA node is not known, is added to ``state.unseen``.
+    """
     for one in found:
         certain = one.least if width(one.mask) == 1 else 0
         if certain:
@@ -86,7 +90,7 @@ def with_unseen(node: KubeletModel, state: ManagersState, found: Iterable[Unseen
 
 
 def worst_end(node: KubeletModel, state: ManagersState) -> ManagersState:
-    """Return the state in which every ``unseen`` amount is allocated on each NUMA node that it may be on."""
+    """Return the worst case: each ``unseen`` amount is allocated in full on all its possible NUMA nodes."""
     for one in state.unseen:
         for numa in nodes_of(one.mask):
             state = _with_allocated(node, state, one.resource, numa, one.most)
@@ -96,7 +100,7 @@ def worst_end(node: KubeletModel, state: ManagersState) -> ManagersState:
 def _with_allocated(
     node: KubeletModel, state: ManagersState, resource: ResourceName, numa: int, amount: int
 ) -> ManagersState:
-    """Allocate the amount on the NUMA node, or all that is free there."""
+    """Allocate the amount on the NUMA node. If less is free there, allocate all that is free."""
     if resource == CPU and isinstance(node.cpu, StaticCpuPolicy):
         free = cpus_of(node.cpu.available_bits(state.cpu) & node.cpu.topology.bits_in_numa((numa,)))
         key = (_HOLDER, str(len(state.cpu.assigned_bits)))

@@ -31,9 +31,9 @@ class PodPrediction:
     ``units`` has the Topology Manager's decision for each container, by the container's name. Under the scope
     ``pod``, it has a single decision, whose key is the empty string.
 
-    ``certain`` is false if a decision comes after a container whose devices may come from several NUMA nodes.
-    The device plugin then chooses how many devices come from each NUMA node, which can change that later
-    decision.
+    ``certain`` is false if a container other than the last may get devices from several NUMA nodes. The
+    device plugin then chooses how many devices come from each NUMA node. That choice can change the decisions
+    for the later containers.
     """
 
     rejection: Rejection | None = None
@@ -92,8 +92,10 @@ def state_after(
     """Return the state after ``managers`` admitted the pod, or ``None`` if that state is uncertain.
 
     The real kubelet's state may differ from the prediction if a device plugin chooses among several NUMA
-    nodes. The CPUs and memory of init containers are recorded as a range of possible amounts (``unseen``), as
-    in a state that is rebuilt from PodResources.
+    nodes.
+
+    The CPUs and memory of init containers are recorded as a range of possible amounts (``unseen``). A state
+    that is rebuilt from PodResources records them in the same way.
     """
     units = prediction.units.values()
     if (

@@ -5,8 +5,8 @@ The *fit labels* say which requests a Node can still align (see ``keys``). The a
 *Avoid.* Every node gets ``FITS`` points, unless its labels show that it would split or reject the pod. A node
 without labels gets these points too, so it ranks like an empty node, and the scheduler's other scores decide.
 
-*Pack.* A node whose goal is to pack, and on which the whole request is known to fit, gets more points the
-fuller it is.
+*Pack.* The fuller a node is, the more points it gets. This applies only if the node is configured to pack,
+and the whole request is known to fit there.
 
 The scheduler adds up the weights of the terms that a node matches, and scales the best node's sum to 200
 points. The scheduler's own preference for idle nodes is worth at most 100 points. These are the sums for a
@@ -34,7 +34,10 @@ from numaplace.core.scheduling.keys import ALIGNED, COMPUTE, FIRST, LEFTOVER, OT
 from numaplace.core.scheduling.request import Request
 
 LEADING_FITS, REST_FITS = 33, 66
-"""The points for a fit of the leading resource (usually the GPUs), and for a fit of the whole request.
+"""The two parts of the points for a node that can align the request.
+
+A node gets ``LEADING_FITS`` if it can align the *leading* resource, which is usually the GPUs. It also gets
+``REST_FITS`` if it can align the whole request.
 
 A node that can align only the GPUs loses two thirds of the points. That is more than it can gain from the
 scheduler's preference for idle nodes.
@@ -42,8 +45,8 @@ scheduler's preference for idle nodes.
 FITS = LEADING_FITS + REST_FITS
 """The points of a node that can align the whole request.
 
-Only the ratios of the weights matter to kube-scheduler. But Volcano up to 1.15.0 does not scale their sum, so
-the weights are as large as they can be while they stay below ``MAX_WEIGHT``.
+Only the ratios of the weights matter to kube-scheduler. But Volcano up to 1.15.0 adds them to its other
+scores without scaling. So the weights are as large as possible, just below ``MAX_WEIGHT``.
 """
 FULLER = FITS
 MAX_WEIGHT = 100
@@ -115,8 +118,8 @@ def for_pod_spec(terms: Iterable[Term]) -> list[dict[str, object]]:
     Schedulers skip it (``NewPreferredSchedulingTerms``).
 
     Karpenter's sort can reorder terms of equal weight unless the list is sorted already. So the terms are
-    written in descending order of weight. If a user puts a term with ``MAX_WEIGHT`` in front of them, it then
-    stays in front.
+    written in descending order of weight. If a user adds a term with ``MAX_WEIGHT`` at the start of the list,
+    that term then stays first.
     """
     # The API server drops the empty list, but scripts read this key of each printed term.
     written: list[dict[str, object]] = [{"weight": MAX_WEIGHT, "preference": {"matchExpressions": []}}]
@@ -144,13 +147,15 @@ def _avoid_without_devices(request: Request) -> Iterator[Term]:
 
 
 def _avoid(request: Request) -> Iterator[Term]:
-    """Yield mutually exclusive terms that reward a node if one of its NUMA nodes fits the whole request.
+    """Yield the terms that reward a node if one of its NUMA nodes fits the whole request.
 
-    The *first* NUMA node is the NUMA node with the most free resources (``keys.FIRST``). The weights of
-    matching terms add up. So with one term for the first NUMA node and one term for the others, a node on
-    which both terms match would get twice the points. Instead, the other NUMA nodes have one term for each
-    resource. Such a term matches only if the first NUMA node has too little of that resource, and enough of
-    all earlier resources in the request.
+    The *first* NUMA node is the NUMA node with the most free resources (``keys.FIRST``). The labels describe
+    the first NUMA node and the other NUMA nodes separately.
+
+    The weights of matching terms add up, so the terms must exclude each other. Otherwise a node on which two
+    NUMA nodes fit would get twice the points. One term matches if the request fits the first NUMA node. Then
+    there is one term for each resource. It matches if the request fits the other NUMA nodes, and this
+    resource is the earliest in the request that the first NUMA node lacks.
     """
     whole = {**request.devices, **request.compute}
     if len(whole) == 1:
@@ -173,8 +178,8 @@ def _avoid(request: Request) -> Iterator[Term]:
 def _pack(request: Request) -> Iterator[Term]:
     """Yield the terms that pack.
 
-    They reward a fuller node, a node on which the pod fits a NUMA node that is already in use, and a node on
-    which the pod takes the last free devices of that NUMA node.
+    They reward three things. The node is fuller than others. The pod fits a NUMA node that is already in use.
+    The pod takes the last free devices of that NUMA node.
     """
     whole = {**request.devices, **request.compute}
     leading, count = next(iter(whole.items()))
@@ -187,7 +192,11 @@ def _pack(request: Request) -> Iterator[Term]:
 
 
 def _enough(kind: str, amounts: Amounts) -> tuple[Requirement, ...]:
-    """Require these amounts. For devices, ``NotIn`` excludes smaller values, so a missing label passes."""
+    """Require labels with at least these amounts.
+
+    For devices, the requirement lists all smaller values under ``NotIn``. So a node without the label matches
+    too.
+    """
     return tuple(
         _at_least(kind, name, amount)
         if name in COMPUTE

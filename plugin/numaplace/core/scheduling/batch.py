@@ -10,13 +10,16 @@ KUEUE_POD_SET_LABEL = "kueue.x-k8s.io/podset"
 """Kueue adds it to the pods of a workload that it admits."""
 
 KUEUE_PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
-"""This annotation makes a pod prefer a topology. Even numaplace's *avoid* terms can outvote it.
+"""This annotation asks Kueue to keep a group of pods (a *gang*) together, for example in one rack.
 
-The *avoid* terms are the node affinity terms that keep a pod off nodes that would split it (``affinity``).
-Kueue ranks racks by the sum of their nodes' scores, and gives up a preferred topology if the best rack cannot
-hold the gang (``findLevelWithFitDomains``). For example, a gang has four pods with 2 GPUs each. Two racks
-each have two nodes with 2 free GPUs, and a third rack has one empty node. The first two racks outrank the
-third, so the gang is spread over both. For a required topology, Kueue tries every rack.
+It is only a preference, and even numaplace's *avoid* terms can defeat it. Those are the node affinity terms
+that keep a pod off nodes that cannot align it (``affinity``). Kueue ranks racks by the sum of their nodes'
+scores. If the best rack cannot hold the gang, Kueue gives up the preferred topology
+(``findLevelWithFitDomains``).
+
+For example, a gang has four pods with 2 GPUs each. Two racks each have two nodes with 2 free GPUs, and a
+third rack has one empty node. The first two racks outrank the third, so the gang is spread over both. For a
+required topology, Kueue tries every rack.
 """
 
 KUEUE_TOPOLOGY_ANNOTATIONS = (
@@ -65,8 +68,8 @@ def batch_scheduler_of(scheduler_name: str, *, has_kueue_label: bool) -> BatchSc
 def is_in_gang(metadata: Mapping[str, str], *, has_subdomain: bool) -> bool:
     """Return whether the pod belongs to a *gang*: pods that can work only once all of them run.
 
-    ``metadata`` has the pod's labels and annotations. The pods of an Indexed Job may be independent, but with
-    a subdomain they have DNS names in order to reach each other.
+    ``metadata`` has the pod's labels and annotations. The pods of an Indexed Job may be independent of each
+    other. They count as a gang only if they have a subdomain, which gives them DNS names to reach each other.
     """
     if {metadata[key] for key in _GANG_SIZE_KEYS if key in metadata} == {"1"}:
         return False

@@ -1,6 +1,8 @@
 """Decides which node affinity terms a pod gets: none, those that avoid nodes, or also those that pack.
 
-``affinity`` describes the terms. The choices of the workload's owner and of other programs come first.
+``affinity`` describes the terms. By default, a pod is not packed if its spec or another program already
+decides how the workload's pods are distributed. The workload's owner can override the default with
+``CHOICE_LABEL``.
 """
 
 from __future__ import annotations
@@ -16,7 +18,10 @@ DEFAULT_SCHEDULER = "default-scheduler"
 INDEX_LABEL = "apps.kubernetes.io/pod-index"
 """A StatefulSet gives each pod its ordinal in this label."""
 RAY_NODE_LABEL = "ray.io/node-type"
-"""A label on each head and worker pod of Ray. It stays if a virtual cluster replaces the pod's owner."""
+"""A label on each head and worker pod of Ray.
+
+It identifies such a pod even if a virtual cluster has replaced the pod's owner reference.
+"""
 RAY_SERVE_LABEL = "ray.io/serve"
 """A label that KubeRay's ``BuildPod`` adds only to the pods of a RayService.
 
@@ -41,8 +46,9 @@ def is_replica(
 ) -> bool:
     """Return whether the pod belongs to a service, and must keep away from its siblings.
 
-    Many operators create a service's pods themselves, so no list of owners is complete. But a service's pod
-    never finishes, which its ``restartPolicy`` shows. There are two exceptions:
+    Many operators create a service's pods themselves, so the kind of the owner does not identify a service.
+    Instead, a pod with an owner counts as a replica if its ``restartPolicy`` is ``Always``, because a
+    service's pod never finishes. There are two exceptions:
 
     - The pod with the ordinal 0 is not treated as a replica. It is created first, so its siblings keep away
       from it. It may also have no siblings at all, as in a notebook.
@@ -63,9 +69,9 @@ def default_choice(
 ) -> Choice:
     """Choose ``PACK``, unless something else distributes the pods.
 
-    The scheduler spreads replicas, so that a service survives the failure of a node. No weight can pack
-    replicas and still keep that spreading: packing must outvote the preference for idle nodes, which can be
-    stronger than the spreading.
+    The scheduler spreads replicas, so that a service survives the failure of a node. Terms that pack would
+    defeat that spreading, whatever their weight. They have to outweigh the scheduler's preference for idle
+    nodes, and that preference can be stronger than the spreading.
 
     Pods of another scheduler are not packed either, because that scheduler has its own scores, such as those
     for a gang's network topology.

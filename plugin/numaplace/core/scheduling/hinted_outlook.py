@@ -1,12 +1,16 @@
-"""Whether a pod gains by staying Pending under ``best-effort``, where the kubelet chooses its NUMA nodes.
+"""Decides whether a pod would get better NUMA alignment by staying Pending until other pods have ended.
 
-The free amounts alone do not show whether waiting helps. For example, NUMA node 0 has one free GPU and NUMA
-node 1 has two, so a container with 2 GPUs fits NUMA node 1. But if an init container has taken an exclusive
-CPU of NUMA node 0, the hints must include that CPU, and the GPUs are split over both NUMA nodes. So this
-module predicts the pod's admission, with steering (``core.steering``), and judges each container by its hint.
-A container is *loose* if its hint is not preferred, or has more NUMA nodes than the container needs.
+This module is for the Topology Manager policy ``best-effort``, under which the kubelet chooses the NUMA
+nodes. The free amounts alone then do not show whether waiting helps. For example, NUMA node 0 has one free
+GPU and NUMA node 1 has two, so a container with 2 GPUs fits NUMA node 1. But suppose that the pod's init
+container has taken an exclusive CPU of NUMA node 0. The container's hints must then include NUMA node 0, and
+its GPUs are split over both NUMA nodes.
 
-A pod with a loose container waits only if none of its containers would be loose on the empty node. An
+So this module predicts the pod's admission, including numaplace's influence on the kubelet
+(``core.steering``). It judges each container by its predicted hint. A container is *loose* if its hint is not
+preferred, or has more NUMA nodes than the container needs.
+
+A pod waits if a container would be loose now, but no container would be loose if the node were empty. An
 *arrival* is another pod that is on its way to the node.
 """
 
@@ -71,9 +75,10 @@ def hinted_outlook(
 
 
 def _taken_by(arrivals: Sequence[Arrival], view: NodeView) -> Iterator[list[Unseen]]:
-    """Yield the amounts that the arrivals take: once if they are packed, and once if they are spread.
+    """Yield the amounts that the arrivals take from each NUMA node, in two scenarios.
 
-    Both cases are tried, because an arrival may have no planned NUMA nodes, and could then take any.
+    In the first scenario they take the fullest NUMA nodes, and in the second the emptiest. Both are tried,
+    because an arrival may have no planned NUMA nodes, and could then take any.
     """
     if not arrivals:
         yield []
@@ -91,10 +96,10 @@ def _taken_by(arrivals: Sequence[Arrival], view: NodeView) -> Iterator[list[Unse
 def _hint_has_all_nodes(
     prediction: PodPrediction, pod: Pod, *, view: NodeView, assigned: Collection[ResourceName]
 ) -> bool:
-    """Return whether the pod's one hint has all NUMA nodes, so that numaplace chooses as under ``none``.
+    """Return whether the hint for the whole pod has all NUMA nodes, and numaplace assigns its resources.
 
-    In that case numaplace can align two containers with 3 GPUs each, although no single NUMA node holds the
-    whole pod.
+    Such a hint restricts nothing, so numaplace chooses as freely as under the policy ``none``. For example,
+    it can then align two containers with 3 GPUs each, although no single NUMA node holds the whole pod.
     """
     hint, everywhere = prediction.units.get(_WHOLE_POD), view.topology.mask
     if hint is None or hint.mask != everywhere:

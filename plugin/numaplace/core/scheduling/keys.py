@@ -1,11 +1,13 @@
 """The keys, units and limits of the *fit labels*, which say which requests a Node can still align.
 
-The chart's policies repeat these constants, and tests compare both.
+To *align* a request is to place it on no more NUMA nodes than it needs. The chart's admission policies repeat
+these constants, and tests check that the copies agree.
 
-Every key matches the key pattern of numaplace 0.4.0. After a rollback to that version, its admission policy
-therefore permits the removal of the current labels, and its daemon and its ``cleanup`` remove them.
+Every key matches the key pattern of numaplace 0.4.0. So after a rollback to 0.4.0, the old daemon and the old
+``cleanup`` command still remove today's labels, and the old admission policy permits that.
 
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+The *marker* is a placeholder device. A pod without real devices requests it, so that numaplace can influence
+the pod's NUMA node (``core.steering``).
 """
 
 from __future__ import annotations
@@ -21,12 +23,12 @@ The node would not put such a request on more NUMA nodes than it needs, give it 
 node would, or reject it.
 """
 FIRST = "free.first"
-"""The same limit on the *first* NUMA node, which is the one with the most free resources.
+"""The label for the largest aligned request on the *first* NUMA node, which has the most free resources.
 
 A request that is within the ``FIRST`` labels of all its resources is known to fit.
 """
 OTHER = "free.other"
-"""The largest such limit among the other NUMA nodes.
+"""The label for the largest aligned request on any NUMA node other than the first.
 
 The label is absent if every request that fits another NUMA node also fits the first.
 """
@@ -36,7 +38,7 @@ LEFTOVER = "leftover"
 """The largest number of free devices on a NUMA node that already has a device of the resource in use."""
 
 PACK_STEPS = (0, 3 / 8, 5 / 8)
-"""The fractions of a node's devices in use above which its ``PACK`` level rises.
+"""The ``PACK`` level rises by one each time the used fraction of a node's devices exceeds a step.
 
 With only one level, pods would spread over all nodes that are in use, and none of those would ever become
 empty.
@@ -55,7 +57,7 @@ MAX_DOMAIN_LENGTH = 253 - len(f"{PACK}..numaplace.io")
 MAX_NAME_LENGTH = 63
 
 DEVICE_CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
-"""With a DeviceClass's name, the extended resource that Kubernetes gives every class."""
+"""Kubernetes gives every DeviceClass an extended resource, named with this prefix and the class's name."""
 WITHOUT_HARDWARE = ("devices.kubevirt.io/", "vpc.amazonaws.com/pod-eni")
 """Prefixes of resources that are on no NUMA node: the default of the chart's ``gate.markerIgnores``."""
 

@@ -72,7 +72,10 @@ def _unlabelled(room: Room) -> tuple[ResourceName, ...]:
 
 
 def _avoid_labels(limits: Limits, room: Room, devices: Sequence[ResourceName]) -> dict[str, int]:
-    """Return the labels for the *avoid* terms, without those whose absence already means unlimited."""
+    """Return the labels for the *avoid* terms.
+
+    A device label with an unlimited value is usually omitted, because a missing label means the same.
+    """
     first, other = limits.together()
     alone = {name: limits.alone(name) for name in (*devices, *(COMPUTE if room.compute else ()))}
     labels = {
@@ -81,8 +84,9 @@ def _avoid_labels(limits: Limits, room: Room, devices: Sequence[ResourceName]) -
         for name, limit in amounts.items()
         if name in COMPUTE or limit != UNLIMITED
     }
-    # If the other NUMA nodes have more of a resource than the first, the affinity term compares with ``Gt``,
-    # which fails without the label. So that label is kept even if it is unlimited.
+    # There is one exception. If the other NUMA nodes have more of a resource than the first, the affinity
+    # checks the ``OTHER`` label with ``Gt``. That operator never matches a missing label, so the label is
+    # kept even if its value is unlimited.
     return labels | {key_of(OTHER, name): limit for name, limit in other.items() if limit > first[name]}
 
 
@@ -101,8 +105,9 @@ def _pack_labels(view: NodeView, room: Room, devices: Sequence[ResourceName]) ->
 def _are_whole_devices(view: NodeView, resource: ResourceName) -> bool:
     """Return whether each pod gets its own hardware, and not a share of a card, such as a time slice.
 
-    Packing shares would crowd one card while others idle. Devices without a NUMA node mostly just grant
-    access to one shared device, such as an RDMA port or /dev/fuse.
+    Only whole devices are packed. Packing shares would crowd one card while other cards are idle. Devices
+    without a NUMA node mostly just grant access to one shared device, such as an RDMA port or /dev/fuse. So
+    they count as shares, unless they are GPUs.
     """
     located = view.located.get(resource, NOT_LOCATED)
     return (

@@ -14,9 +14,13 @@ from numaplace.core.scheduling.room import Room
 FREE = "free"
 """The most devices, or exclusive CPUs, that are free on one NUMA node."""
 CPUS_BESIDE = {1: "cpus-1", 2: "cpus-2", 4: "cpus-4"}
-"""For 1, 2 and 4 devices: the most free exclusive CPUs on a NUMA node with that many free devices."""
+"""The labels for the CPUs that are free beside 1, 2 or 4 free devices.
+
+For example, ``cpus-2`` considers the NUMA nodes that have at least 2 free devices. Its value is the largest
+number of free exclusive CPUs on one of those NUMA nodes.
+"""
 FEWEST_CPUS = {1: "mincpu-1", 2: "mincpu-2", 4: "mincpu-4"}
-"""Like ``CPUS_BESIDE``, but the smallest number of free CPUs that is above 0."""
+"""Like ``CPUS_BESIDE``, but with the smallest number. NUMA nodes without free CPUs are ignored."""
 
 MAX_CPUS = 999
 """The highest value of a CPU label.

@@ -8,10 +8,10 @@ not show whether that is possible:
     NUMA 1       1     20     <- other
     alone        3     20     but a pod with 2 GPUs and 16 CPUs fits neither
 
-So the *first* NUMA node, which has the most free resources, is described exactly, and the other NUMA nodes
-are described by their maximum. With two NUMA nodes, no information is lost. With more, a request within the
-``first`` limits still fits for certain, and a request that exceeds both the ``first`` and the ``other``
-limits certainly does not fit.
+So there are two sets of limits. The ``first`` limits are those of the NUMA node with the most free resources.
+The ``other`` limits are the maximum of each resource over the remaining NUMA nodes. With two NUMA nodes, no
+information is lost. With more NUMA nodes, a request within the ``first`` limits still fits for certain. A
+request that exceeds both the ``first`` and the ``other`` limits certainly does not fit.
 
 The limits are published as Node labels (``core.scheduling.keys``). A node *splits* a pod if it puts a
 container on more NUMA nodes than the container needs.
@@ -36,8 +36,8 @@ class Limits:
 
     A limit that covers everything free becomes ``UNLIMITED``. That saves label updates, and is safe because
     the scheduler sends no larger request anyway. ``attracts_pods`` says that the node has labels that attract
-    pods for packing. Such a node states its real limits, because its allocatable resources in the API server
-    can lag.
+    pods for packing. Such a node states its real limits instead of ``UNLIMITED``. The scheduler's own check
+    is not enough there, because the Node's allocatable resources in the API server can be out of date.
     """
 
     def __init__(
@@ -71,8 +71,8 @@ class Limits:
         order = room.devices[self._devices[0]].best_order() if self._devices else room.nodes
         ranked = sorted(with_devices or room.nodes, key=self._rank_by_free, reverse=True)
         possible = [self._of_whole_request(_beginning_with(node, order)) for node in ranked]
-        # Links limit only the first NUMA node. That way, a node that has unlinked GPUs next to their NICs
-        # still ranks above a node that would split the pod.
+        # Missing links between GPUs lower only the ``first`` limits, and not the ``other`` limits. So a node
+        # with unlinked GPUs next to their NICs still ranks above a node that would split the pod.
         first = {name: self._linked(name, n) for name, n in self._certain(ranked[0], possible[0]).items()}
         others = [one for one in possible if any(one[name] > first[name] for name in first)]
         return first, {name: max(one[name] for one in others) for name in first} if others else {}
@@ -92,7 +92,8 @@ class Limits:
         if not self._attracts_pods or len(room.nodes) == 1 or len(room.stocks) == 1:
             return possible
         if self._policy in (PolicyName.BEST_EFFORT, PolicyName.RESTRICTED):
-            # Hints of different widths merge to a hint that is not preferred, and that may hold too little.
+            # If the resources need different numbers of NUMA nodes, their merged hint is not preferred. Its
+            # NUMA nodes may then be too small for the request. So count only this one NUMA node.
             return self._of_whole_request([node])
         if self._policy is PolicyName.NONE and not self._nri:
             # The static managers choose their NUMA node without regard to devices.
@@ -100,9 +101,10 @@ class Limits:
         return possible
 
     def _rank_by_free(self, node: int) -> list[float]:
-        """Return a NUMA node's rank: its smallest free share of the main resources, then each free amount.
+        """Return a sort key that is higher for a NUMA node with more free resources.
 
-        The main resources are the first device resource, CPUs and memory.
+        The key begins with the free fraction of the scarcest main resource. The main resources are the first
+        device resource, CPUs and memory. The free amounts of all resources break ties.
         """
         stocks = self._room.stocks
         main = [stocks[name] for name in (*self._devices[:1], CPU, MEMORY) if name in stocks]
@@ -119,11 +121,14 @@ class Limits:
         }
 
     def _is_as_on_an_empty_node(self, resource: ResourceName) -> bool:
-        """Return whether the resource is no reason to rank this node below a node without a daemon.
+        """Return whether the resource is as free as on an empty node, so that it needs no limit.
 
-        Even an empty node splits some pods, such as a pod that requests a NIC of each NUMA node. Unless the
-        node rejects such pods, no node with the same hardware can do better. That does not hold for DRA
-        devices, because their order of allocation differs between nodes.
+        Even an empty node splits some pods, such as a pod that requests a NIC of each NUMA node. No node with
+        the same hardware can do better. A limit would only rank this node below a node without a daemon,
+        which has no labels.
+
+        There are two exceptions. Under ``single-numa-node``, the node rejects such pods. And for DRA devices
+        another node may do better, because their order of allocation differs between nodes.
         """
         stock = self._room.stocks.get(resource)
         return stock is None or (

@@ -1,4 +1,6 @@
-"""Keeps a node that would give a pod unlinked GPUs from outranking an empty node.
+"""Adjusts a Node's labels for direct links between GPUs, such as NVLink bridges.
+
+If a node would give a pod unlinked GPUs, the scheduler should not prefer it to an empty node.
 
 Suppose that one NUMA node has the linked pairs ``a b`` and ``c d``, the other has ``e f`` and ``g h``, and
 ``b`` and ``d`` are in use. Whether a pod with two GPUs gets a pair depends on the order of the choices:
@@ -6,10 +8,10 @@ Suppose that one NUMA node has the linked pairs ``a b`` and ``c d``, the other h
 - *Links first.* The vendor's plugin chooses from the whole machine, and takes ``e f``. The node gives a pod
   unlinked GPUs only when no pair is left. The node's labels (``core.scheduling.keys``) then say that it
   cannot align such a pod.
-- *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, so the pod gets ``a c``. A
-  label with a limit of one GPU would hide that four linked GPUs are free, and would rank the node as low as
-  nodes that reject the pod. So the limits stay as they are, and the node only stops attracting pods for
-  packing.
+- *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, so the pod gets ``a c``.
+  The labels could state a limit of one GPU. But that would hide the four linked GPUs that are free, and would
+  rank the node as low as nodes that reject the pod. So the limits stay as they are. The node only drops the
+  labels that make the scheduler prefer it as a fuller node.
 """
 
 from __future__ import annotations
@@ -32,7 +34,8 @@ class FreeLinks:
     def limit(self) -> int | None:
         """The largest request that still gets linked GPUs.
 
-        It is ``None`` unless links come first (see the module's docstring) and more GPUs than that are free.
+        It is ``None`` if the NUMA node is chosen first (see the module's docstring). It is also ``None`` if
+        even a request for all free GPUs is within the limit.
         """
         doubtful = (size - 1 for size in (3, 4) if self._may_skip_a_pair(size))
         limit = min([self._links.limit(self._free), *doubtful])
@@ -42,9 +45,9 @@ class FreeLinks:
     def may_draw_pods(self) -> bool:
         """Whether the node may attract pods for packing.
 
-        The node must not attract pods if one of its NUMA nodes would give a pod unlinked GPUs now, but linked
-        GPUs when idle. If links come first, this property is always true, because ``limit`` reports that case
-        instead.
+        The node must not attract pods if one of its NUMA nodes would now give a pod worse links than it would
+        if it were idle. If links come first, this property is always true, because ``limit`` reports that
+        case instead.
         """
         if self._links_first:
             return True
@@ -58,8 +61,9 @@ class FreeLinks:
         """Subtract an arriving pod. ``by_node`` has the number of GPUs that it takes from each NUMA node."""
         pools = [(self._by_mask.get(1 << node, self._free), count) for node, count in by_node.items()]
         total = sum(by_node.values())
-        # For one GPU, the plugin follows numaplace's choice. That is on the strategy's NUMA node, unless
-        # links cross NUMA nodes.
+        # If a pod requests several GPUs, a plugin that chooses by links picks them from the whole machine.
+        # For a single GPU, the plugin accepts numaplace's choice. numaplace takes that GPU from the NUMA node
+        # in ``by_node``, unless links cross NUMA nodes.
         if self._links_first and (total > 1 or self._links.cross_numa_nodes):
             pools = [(self._free, total)]
         for pool, count in pools:
@@ -69,9 +73,10 @@ class FreeLinks:
         """Return whether NVIDIA's plugin may give the pod unpaired GPUs, although enough pairs are free.
 
         The plugin divides all free GPUs into sets of the requested size, and maximizes the score of all sets
-        together. A pair scores as much in the remainder as in the pod's set, so the NUMA nodes decide which
-        set the pod gets. For example, ``a b c d`` are free on one NUMA node and ``e`` on the other, and only
-        ``a e`` is a pair. A pod with three GPUs then gets ``b c d``.
+        together. A linked pair adds the same score whether it is in the pod's set or among the remaining
+        GPUs. So the pair does not decide, and the pod gets the set whose GPUs share a NUMA node. For example,
+        ``a b c d`` are free on one NUMA node and ``e`` on the other, and only ``a e`` is a pair. A pod with
+        three GPUs then gets ``b c d``.
         """
         free, groups = self._free, self._links.tiers[0]
         if len(free) % size < 2 or all(group <= free for group in groups):

@@ -1,7 +1,8 @@
-"""Decides which containers get the marker resource (``names.MARKER``), by which numaplace steers them.
+"""Decides which containers get a request for the marker resource (``names.MARKER``).
 
-The *marker* is a placeholder device. Its topology leads the kubelet to the NUMA nodes that numaplace has
-chosen (``core.steering``). The chart's ``_mutation.tpl`` has the same rule in CEL.
+The *marker* is a placeholder device. numaplace publishes it with a topology that makes the kubelet pick the
+NUMA nodes that numaplace has chosen (``core.steering``). The chart's ``_mutation.tpl`` selects the same
+containers in CEL.
 """
 
 from __future__ import annotations

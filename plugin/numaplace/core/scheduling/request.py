@@ -31,7 +31,7 @@ KINDS_BY_IMPORTANCE = (DeviceKind.GPU, DeviceKind.NIC, DeviceKind.OTHER)
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """The most that a pod needs at once, in the labels' units.
+    """The largest amount of each resource that a pod needs at any one time, in the units of the labels.
 
     ``devices`` begins with the *leading* resource, usually the GPUs. ``compute`` has the CPUs, memory and
     hugepages that a node's static managers would pin. ``uncounted`` names the parts of the pod's request that
@@ -73,7 +73,10 @@ def request_of(
 
 
 def by_importance(resources: Iterable[ResourceName]) -> list[ResourceName]:
-    """Sort by the kind that the name suggests, since a pod's affinity has only names."""
+    """Sort the resources so that GPUs come first, then NICs, and then other devices.
+
+    The kind is guessed from the resource's name, because only names are known when a pod's affinity is built.
+    """
     return sorted(resources, key=lambda name: (KINDS_BY_IMPORTANCE.index(usual_kind(name)), name))
 
 

@@ -1,4 +1,4 @@
-"""The free resources of a node by NUMA node, after the pods that are on their way to it."""
+"""Computes what stays free on each NUMA node once the pods on their way to the node have been admitted."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ from numaplace.core.topology_manager.options import PolicyName
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """A pod that is on its way to the node, or under admission. ``numa_nodes`` are those planned for it."""
+    """A pod that is on its way to the node, or under admission.
+
+    ``numa_nodes`` are the NUMA nodes that numaplace has planned for the pod, if there is a plan.
+    """
 
     pod: Pod
     numa_nodes: tuple[int, ...] = ()
@@ -30,11 +33,12 @@ class Arrival:
 class Room:
     """The free resources of each NUMA node, after subtracting the ``arrivals``.
 
-    ``devices`` are the device resources with NUMA nodes, and ``claimable`` those among them that DRA
-    provides. ``compute`` are the CPUs and memory types that the node pins. ``stocks`` has them all.
+    A *stock* has the amounts of one resource on each NUMA node. ``devices`` has the stocks of the device
+    resources that have NUMA nodes. ``claimable`` has only those that DRA provides. ``compute`` has the stocks
+    of the CPUs and memory types that the node pins. ``stocks`` combines ``devices`` and ``compute``.
 
-    An arrival without planned NUMA nodes takes the fullest NUMA node that can hold it if ``pack``, and
-    otherwise the emptiest.
+    An arrival may have no planned NUMA nodes. With ``pack``, it is then assumed to take the fullest NUMA node
+    that can hold it. Without ``pack``, it takes the emptiest.
     """
 
     def __init__(
@@ -75,7 +79,10 @@ class Room:
         return {node for name, stock in self.compute.items() if is_memory(name) for node in stock.in_use}
 
     def _claim(self, pod: Pod) -> None:
-        """Take the DRA devices that back the pod's extended resources, from each class that selects them."""
+        """Subtract the DRA devices that the pod will get for its extended resources.
+
+        Several DeviceClasses can select the same device, so each device is removed from all their stocks.
+        """
         for name, count in pod.effective_limits.items():
             for device in list(self.claimable[name].queue)[:count] if name in self.claimable else ():
                 for stock in self.claimable.values():

@@ -1,9 +1,10 @@
-"""The free amounts of one resource, and the largest request that they hold without a needless split.
+"""Tracks the free amounts of one resource on each NUMA node, and finds the largest aligned request.
 
 A request is *aligned* if it takes no more NUMA nodes than the machine's size requires. On a machine with 4
-GPUs on each of two NUMA nodes, that is one NUMA node for up to 4 GPUs, and two for more. ``largest_aligned``
-is the size up to which every request is aligned. It is 3 if each NUMA node has 3 free GPUs, because a request
-for 4 would be split. It is 6 if one NUMA node has 4 free GPUs and the other has 2.
+GPUs on each of two NUMA nodes, that is one NUMA node for up to 4 GPUs, and two NUMA nodes for more GPUs. A
+request that takes more NUMA nodes is *split*. ``largest_aligned`` is the size up to which every request is
+aligned. It is 3 if each NUMA node has 3 free GPUs, because a request for 4 would be split. It is 6 if one
+NUMA node has 4 free GPUs and the other has 2.
 """
 
 from __future__ import annotations
@@ -102,10 +103,12 @@ class FirstFitStock(Stock):
     def pack_level(self) -> int:
         """How strongly the node should attract pods.
 
-        A node that is in use gets the lowest level if the next devices in its queue make up a whole NUMA
-        node. Only in that state can it align the largest pods, which most nodes cannot do even when empty.
-        Any other node in use gets the highest level. Small pods then go there, and use up the devices that
-        precede a whole NUMA node in the queue.
+        A node can align a pod that needs a whole NUMA node only if the next devices in its queue make up that
+        NUMA node. This state is rare: most nodes are not in it even when they are empty. So a node that is in
+        use and in this state gets the lowest level, which keeps small pods away.
+
+        Any other node in use gets the highest level. Small pods then go there, and use up the first devices
+        of its queue, until a whole NUMA node may be next.
         """
         level, size = super().pack_level, max(self.capacity.values())
         can_split = 1 < size < sum(self.capacity.values())

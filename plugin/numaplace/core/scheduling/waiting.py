@@ -1,17 +1,19 @@
-"""Whether a pod gains by staying Pending: the node would split it now, and would align it when empty.
+"""Decides whether a pod would get better NUMA alignment by staying Pending until other pods have ended.
 
-A container is *split* if it is on more NUMA nodes than it needs. ``core.state.misaligned`` applies that rule
-to the devices that a container has. Here it is applied before admission, to the requested amounts. The
-containers are placed in the kubelet's order, and each needs a *layout* with enough free resources. A layout
-names, for each of the container's resources, the NUMA nodes from which it may come without a split.
+A container is *split* if it is on more NUMA nodes than it needs. Waiting helps if the node would split a
+container now, but would split none if it were empty. ``core.state.misaligned`` finds split containers by
+their allocated resources. This module predicts them before admission, from the requested amounts.
+
+The containers are placed in the kubelet's order, and each needs a *layout* with enough free resources. A
+layout names, for each of the container's resources, the NUMA nodes from which it may come without a split.
 
 For example, on a node with 4 + 4 GPUs, a container with 2 GPUs has the layouts {0} and {1}, so it waits while
 each NUMA node has only one free GPU. A container with 6 GPUs needs both NUMA nodes anyway, and never waits.
 
-A free layout is of no use if the allocation may ignore it, so only resources that the node aligns are
-counted. Under the policy ``none``, those are the resources that numaplace assigns. Under ``best-effort``,
-``core.scheduling.hinted_outlook`` uses the model of the kubelet instead. If that gives no result, this module
-is the fallback, and counts all resources.
+Waiting for a free layout is useless if the resources may then be allocated elsewhere. So only resources that
+the node aligns are counted. Under the policy ``none``, those are the resources that numaplace assigns. Under
+``best-effort``, ``core.scheduling.hinted_outlook`` predicts the kubelet's hints instead. If that prediction
+gives no result, this module is the fallback, and counts all resources.
 """
 
 from __future__ import annotations
@@ -60,8 +62,9 @@ def kept_together(
 ) -> set[ResourceName]:
     """Return the resources whose devices come from one NUMA node whenever enough are free there.
 
-    That is true when numaplace chooses, and also when a vendor plugin chooses by links or distance. It is not
-    true when a vendor plugin puts shares on the least busy cards, or follows its own scheduler.
+    A resource qualifies if numaplace chooses its devices, or if a vendor plugin chooses them by links or
+    distance. It does not qualify if a vendor plugin follows its own scheduler, or puts shares of cards, such
+    as time slices, on the least busy cards.
     """
 
     def is_scattered(name: ResourceName) -> bool:
@@ -91,8 +94,8 @@ def outlook_of(
     needs = [rule.need_of(name, amounts) for name, amounts in requests.items()]
     if container := empty.first_split(needs, pack=pack):
         return Outlook(obstacle=f"the node would split container {container} even without other pods")
-    # The NUMA node of an arrival may be unknown, so try both packing and spreading it. It will be known by
-    # the pod's next attempt to bind.
+    # The NUMA node of an arriving pod may be unknown, so try both the fullest and the emptiest. When the
+    # scheduler next tries to bind the waiting pod, that NUMA node will be known.
     for arrivals_pack in (True, False) if arrivals else (pack,):
         if container := _Space(view, arrivals, pack=arrivals_pack).first_split(needs, pack=pack):
             return Outlook(split=container)
@@ -100,10 +103,10 @@ def outlook_of(
 
 
 def claimed_outlook(pod: Pod, view: NodeView, claims: Claims) -> Outlook | None:
-    """Return the obstacle if a container can be split, and DRA provides one of its extended resources.
+    """Return an ``Outlook`` with an obstacle if DRA makes waiting useless, and otherwise ``None``.
 
-    The scheduler has allocated those devices before the binding, and denying the binding does not release
-    them.
+    That is the case if a container can be split, and DRA provides one of its extended resources. The
+    scheduler has allocated those devices before the binding, and denying the binding does not release them.
     """
     claimed = {name for name in claims.devices if not _is_located(view.snapshot, name)}
     if claimed.isdisjoint(pod.effective_limits):
@@ -142,7 +145,7 @@ def _is_located(snapshot: Snapshot, resource: ResourceName) -> bool:
 
 
 def _width(snapshot: Snapshot, amounts: Amounts) -> int:
-    """Return the number of NUMA nodes that suffices; 0 if the request cannot take more than that."""
+    """Return the number of NUMA nodes that the request needs, or 0 if the request cannot be split."""
     can_be_divided = sum(amounts.values()) > 1
     return least_width(snapshot, amounts, below=len(snapshot.topology.nodes)) if can_be_divided else 0
 
@@ -191,7 +194,7 @@ class _Rule:
         return (dict.fromkeys(amounts, nodes) for nodes in combinations(self._nodes, size))
 
     def _with_following_nics(self, amounts: Amounts) -> Iterator[_Layout]:
-        """Yield the layouts whose NICs are as near to the GPUs as their resource allows."""
+        """Yield layouts in which each NIC resource uses those of its NUMA nodes that are nearest the GPUs."""
         gpus, nics = (
             [name for name in amounts if kind_of(name, self._kinds) is kind]
             for kind in (DeviceKind.GPU, DeviceKind.NIC)
@@ -240,7 +243,8 @@ class _Space:
     def _may_span(self, nodes: _Nodes) -> bool:
         """Return whether the memory manager may allocate from exactly these NUMA nodes (``calculateHints``).
 
-        It may if all memory that is already pinned on any of them spans exactly this set.
+        Memory that is already pinned on one of these NUMA nodes must span exactly the same set. Otherwise the
+        memory manager does not use this set.
         """
         mask = mask_of(nodes)
         if any(group & mask for group in self._memory_groups):

@@ -9,6 +9,7 @@
   free.
 - A *mask* is a set of NUMA nodes, with one bit for each.
 
-A call names no pod. ``admission`` finds the pods that may be under admission, and ``attribution`` narrows
-them down by their specs. The result for placement is a ``requester``, with a ``snapshot`` of the node.
+The kubelet's calls to a device plugin name no pod. ``admission`` finds the pods that may be under admission,
+and ``attribution`` narrows them down by their specs. ``core.placement`` then gets two inputs from this
+package: a ``Requester``, which describes the container, and a ``Snapshot`` of the node's allocations.
 """

@@ -2,8 +2,8 @@
 
 The kubelet admits one pod at a time, and shows it in the PodResources List before it allocates anything
 (``HandlePodAdditions``). It admits the containers in order, init containers first
-(``allocateAlignedResources``). Each container gets its devices in random order of resources, then exclusive
-CPUs, then memory (``AddHintProvider``). Therefore:
+(``allocateAlignedResources``). Each container first gets its devices, one resource at a time and in random
+order. Then it gets exclusive CPUs, and then memory (``AddHintProvider``). Therefore:
 
 1. When a new pod appears in a List, all pods of the previous List have finished admission.
 2. Until a new pod appears, the pod under admission stays the same.
@@ -44,15 +44,16 @@ class UnderAdmission:
 def partly_allocated_container(
     admission: UnderAdmission, resource: ResourceName, *, latest: Grant | None = None
 ) -> ContainerUse | None:
-    """Return the container of a call for ``resource``, if the List shows it with other devices.
+    """Return the container that a call for ``resource`` is for, if it already has other devices.
 
-    This needs no spec. The result is the last container that has any resource, unless rules 3 and 4 of the
-    module's docstring exclude that container. If other containers follow it in the pod, the call may also be
-    for one of them. In that case the container is returned only if it has the devices of the ``latest``
-    grant.
+    This function uses only the List, and needs no pod spec. The result is the pod's last container that has
+    any resource, unless rules 3 and 4 of the module's docstring exclude that container. If other containers
+    follow it in the pod, the call may also be for one of them. In that case the container is returned only if
+    it has the devices of the ``latest`` grant.
 
     If the call is for a later container after all, that container's devices are placed near those of the
-    earlier container. This may spread the pod less than the strategy would, but it rejects no pod.
+    earlier container. The pod may then be spread less than the configured strategy wants, but the mistake
+    causes no rejection.
     """
     pod = admission.pod
     last = -1 if pod is None else last_allocated_index(pod)
@@ -77,7 +78,10 @@ class AdmissionLog:
 
     complete: frozenset[PodKey] = frozenset()
     _decided_at_seconds: float | None = None
-    """The time of the first decision since a new pod last appeared."""
+    """The time of the first *decision* since a new pod last appeared.
+
+    A decision is numaplace's response to a GetPreferredAllocation call.
+    """
 
     def after_list(self, change: ListChange) -> AdmissionLog:
         """Note a List. If it has a new pod, all other pods are complete. Pods that are gone are forgotten."""
@@ -93,9 +97,10 @@ class AdmissionLog:
     ) -> UnderAdmission:
         """Return the pods for which the kubelet may be calling about this resource.
 
-        ``latest`` is the latest grant. If that grant followed a decision, and no new pod has appeared since
-        the decision, then the grant's pod is still under admission (rule 2 of the module's docstring). So if
-        exactly one candidate has the grant's devices, only that candidate is returned.
+        ``latest`` is the latest grant. Suppose that numaplace responded to GetPreferredAllocation before that
+        grant, and no new pod has appeared since that response. Then the pod that got the grant is still under
+        admission (rule 2 of the module's docstring). So if exactly one candidate has the grant's devices,
+        only that candidate is returned.
         """
         unfinished = (pod for key in entries.keys() - self.complete for pod in entries[key])
         possible = tuple(pod for pod in unfinished if may_request(pod, resource))
@@ -106,7 +111,10 @@ class AdmissionLog:
         return UnderAdmission(possible)
 
     def decided(self, admission: UnderAdmission, entries: Entries, *, now_seconds: float) -> AdmissionLog:
-        """Note a decision that was based on the latest List. If its pod is known, all others are complete."""
+        """Note a response to GetPreferredAllocation that was based on the latest List.
+
+        If the pod of that call is known, all other pods are complete.
+        """
         complete = self.complete
         if admission.pod is not None:
             complete = frozenset(entries).difference((admission.pod.key,))

@@ -60,7 +60,10 @@ class AnnouncedPods:
     def incoming_pods(
         self, specs: Specs, change: ListChange, *, changing_pods: Collection[PodKey] = ()
     ) -> tuple[Pod, ...]:
-        """Return the pods that no List has shown yet, and ``changing_pods``, whose entries still change.
+        """Return the pods that no List has shown yet, and also the ``changing_pods``.
+
+        ``changing_pods`` are listed, but their entries have just changed, so they may still be under
+        admission.
 
         A pod that was listed before, and is missing now, is not incoming: it has ended. The API server may
         not have reported that yet, for example because it is unreachable.

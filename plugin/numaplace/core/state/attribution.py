@@ -1,8 +1,8 @@
 """Uses pod specs to identify the container for which the kubelet calls the device plugin.
 
 ``core.state.admission`` supplies the candidate pods from the PodResources List. A candidate remains if it has
-a container that is still to be admitted and requests this number of devices. If several remain and all make
-the same request, the request is known although the pod is not.
+a container that is still to be admitted and requests this number of devices. Several candidates may remain.
+If their containers all request the same resources, at least those requests are known.
 
 Specs may be slightly older or newer than the List. A pod without a spec remains a candidate. If no candidate
 matches, the specs are ignored. A pod that was just recreated is matched with its predecessor's spec.
@@ -41,7 +41,8 @@ class Specs:
     lists: int = field(default=0, compare=False)
     """How many times the watch has fetched the full list of pods from the API server.
 
-    Pods that were added after the latest full list are in the order of their bindings.
+    A full list does not show the order in which the pods were bound. The pods that the watch has added to
+    ``pods`` since the latest full list are in that order.
     """
     dropped: int = field(default=0, compare=False)
     """The number of pods that are left out because they are too large."""
@@ -70,9 +71,9 @@ class Attribution:
     It omits the call's own resource, and the resources that the container already has.
     """
     later: Amounts | None = None
-    """If the call may be for an init container, the largest limits of the containers that follow it.
+    """The largest limit of each resource among the containers after the call's init container.
 
-    Those containers may reuse the init container's devices. The mapping is empty if the call is not for an
+    Those containers may reuse the init container's devices. The mapping is empty if the call cannot be for an
     init container, and ``None`` if that is not known.
     """
     likely_container: str = ""
@@ -154,14 +155,14 @@ def attribute(
     likely_container = min(found, key=lambda match: match.container.kind is ContainerKind.INIT).container.name
     is_next = found[0].use is not None or found[0].container.kind is ContainerKind.INIT
     if is_preference and admission.pod is not None and is_next:
-        # The call is for the first matching container. A later container of this size may reuse an init
-        # container's devices, and then gets no call. Otherwise it gets its call only when the List already
-        # shows the first container with its devices.
+        # The call is for the first matching container. It cannot be for a later container with the same
+        # number of devices. If that container reuses an init container's devices, it gets no call at all. If
+        # it does not, its call comes only after the List shows the first container with its devices.
         del found[1:]
     requests = [amounts_of(match.pod, match.container) for match in found]
     request = requests[0] if all(one == requests[0] for one in requests) else None
-    # Only each pod's first matching init container is needed, because the containers that follow a later init
-    # container also follow the first.
+    # ``later`` needs only the first matching init container of each pod. The containers that follow it
+    # include those that follow any other matching init container.
     first_init = {
         match.pod.key: match for match in reversed(found) if match.container.kind is ContainerKind.INIT
     }
@@ -184,7 +185,10 @@ def _larger(a: Amounts, b: Amounts) -> Amounts:
 
 
 def attributed_container(attribution: Attribution) -> ContainerUse | None:
-    """Return the container's List entry, or an empty one if it is not listed; ``None`` if it is unknown."""
+    """Return the container's List entry, or ``None`` if the container is not known.
+
+    A container that is known but not listed, such as an init container, gets an empty entry.
+    """
     pod, name = attribution.admission.pod, attribution.container
     if pod is None or name is None:
         return None
@@ -200,7 +204,7 @@ def may_still_request(use: PodUse, resources: Collection[ResourceName], *, specs
 
 
 def may_hold_unlisted(use: PodUse, resource: ResourceName, *, besides: Ids, specs: Specs) -> bool:
-    """Return whether the pod requests more devices than its List entry and ``besides`` account for."""
+    """Return whether the pod may have devices that are neither in its List entry nor in ``besides``."""
     spec = specs.pods.get(use.key)
     if spec is None or not _agrees_with_spec(use, spec):
         return True
@@ -217,8 +221,8 @@ def _matches(use: PodUse, spec: Pod, resource: ResourceName, size: int | None) -
     """Yield the pod's containers that request ``size`` devices of the resource, and may not have them yet.
 
     ``None`` stands for any size. The containers before the last one with any resource have finished
-    admission, and are skipped. Init containers are not listed, so until a later container has a resource, a
-    finished init container is still yielded.
+    admission, and are skipped. The List does not show whether an init container has finished. So an init
+    container is yielded until a later container has a resource.
     """
     listed = {one.name: one for one in use.containers}
     last = last_allocated_index(use)

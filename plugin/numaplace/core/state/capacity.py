@@ -71,7 +71,7 @@ def own_table(devices: Mapping[DeviceId, Device], known: int) -> DeviceTable:
 def foreign_tables(allocatable: Allocatable, known: int) -> dict[ResourceName, DeviceTable]:
     """Return the tables of the resources in ``allocatable``. The kubelet reports only healthy devices there.
 
-    It reports a device once for each of its NUMA nodes, so these entries are merged.
+    The kubelet reports a device once for each of the device's NUMA nodes, so these entries are merged.
     """
     masks: dict[ResourceName, dict[DeviceId, int]] = {}
     for block in allocatable.devices:
@@ -86,10 +86,10 @@ def foreign_tables(allocatable: Allocatable, known: int) -> dict[ResourceName, D
 
 
 def _memory_per_node(blocks: Iterable[MemoryBlock], known: int) -> dict[ResourceName, dict[int, int]]:
-    """Return the allocatable bytes by memory type and by the mask of a single NUMA node.
+    """Return the allocatable bytes of each memory type on each NUMA node. A NUMA node's key is its mask.
 
     The kubelet reports one block for each NUMA node. A block of several NUMA nodes would be divided evenly,
-    with the remainder going to the lowest ones.
+    and the NUMA nodes with the lowest ids would get the remainder.
     """
     found: dict[ResourceName, dict[int, int]] = {}
     for block in blocks:
@@ -108,7 +108,7 @@ class NodeCapacity:
     """The node's CPUs, memory and foreign devices, from the topology and GetAllocatableResources.
 
     ``known`` is the mask of all NUMA nodes, and ``cpu_masks`` has each CPU's mask. ``cpus`` and ``memory``
-    have the amounts of each NUMA node, by its mask.
+    have the allocatable amounts of each NUMA node. Their keys are masks with a single NUMA node.
     """
 
     known: int
@@ -119,7 +119,7 @@ class NodeCapacity:
 
 
 def node_capacity_of(topology: NumaTopology, allocatable: Allocatable) -> NodeCapacity:
-    """Index the result of GetAllocatableResources by NUMA node. It does not contain reserved CPUs."""
+    """Index the result of GetAllocatableResources by NUMA node. That result omits reserved CPUs."""
     known = topology.mask
     cpu_masks = {cpu: 1 << node for cpu, node in topology.node_of_cpu().items() if node in topology.nodes}
     return NodeCapacity(

@@ -62,7 +62,7 @@ class Claims:
         return found | {key: pod.problem for key, pod in self.pods.items() if pod.problem}
 
     def counted_in(self, snapshot: Snapshot) -> Snapshot:
-        """Add the devices to the snapshot's amounts; its pods are unchanged."""
+        """Return the snapshot with the DRA devices added to its resources. Its pods stay unchanged."""
         if not self.devices:
             return snapshot
         return replace(
@@ -100,7 +100,8 @@ NO_CLAIMS = Claims()
 def _with_claims(pod: PodUse, claims: PodClaims) -> PodUse:
     """Return the pod with its claimed devices added to its containers.
 
-    An init container, which the List omits, is appended only if it has devices that no listed container has.
+    The PodResources List omits init containers. An init container is added to the result only if it has
+    devices that no listed container has.
     """
     unlisted = dict(claims.containers)
     containers = [

@@ -31,7 +31,7 @@ class CompanionLog:
     _noted: frozenset[PodKey] = field(default=frozenset(), repr=False)
 
     def after_list(self, entries: Entries, complete: frozenset[PodKey]) -> CompanionLog:
-        """Add the containers of the pods that are newly ``complete``, which means that they were admitted."""
+        """Record the containers of newly admitted pods. ``complete`` names all pods that were admitted."""
         new = complete - self._noted
         if not new and len(complete) == len(self._noted):
             return self
@@ -40,9 +40,11 @@ class CompanionLog:
         return CompanionLog((*self.requests, *found)[-REMEMBERED_CONTAINERS:], complete)
 
     def companions(self, resource: ResourceName, size: int) -> Mapping[ResourceName, int]:
-        """Return the usual other resources of containers with exactly ``size`` devices of this resource.
+        """Guess the other devices of a container that requests ``size`` devices of this resource.
 
-        A resource is returned if more than half of those containers had it, with its most frequent amount.
+        The guess comes from the recorded containers that had exactly this many devices of the resource. It
+        includes each other resource that more than half of them had. The amount is the one that they had most
+        often.
         """
         if max(map(len, self.requests), default=0) < 2:
             return {}

@@ -9,10 +9,12 @@ admission (``pendingAdmissionPod``).
 This module applies two rules to the List:
 
 - A pod that the API server reports as ended is removed, even if the kubelet has not seen its deletion yet.
-- A pod that loses all its devices has ended too. Its entry is emptied instead of removed, because a List has
-  no UIDs, and the entry may soon belong to a new pod of the same name that is under admission.
+- A pod that loses all its devices has ended too. Its entry stays in the List, but without any resources. The
+  entry is not removed, because a List has no UIDs. The same entry may soon stand for a new pod of the same
+  name that is under admission.
 
-If such an entry later gains a resource, it belongs to a new pod of the same name, and counts again.
+If a removed or emptied entry later gains a resource, it belongs to a new pod of the same name. The entry is
+then passed on unchanged again.
 """
 
 from __future__ import annotations
@@ -52,7 +54,7 @@ class EndedPods:
 
     @property
     def active(self) -> tuple[PodUse, ...]:
-        """The last List without ended pods. An unchanged pod is the same object."""
+        """The last List without ended pods. An unchanged pod is returned as the same Python object."""
         pods = self._objects.pods
         if not self._removed and not self._emptied:
             return pods

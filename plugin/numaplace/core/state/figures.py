@@ -1,10 +1,12 @@
 """The figures by which operators compare a cluster before and after installing numaplace.
 
 The figures count GPUs with a near NIC, empty GPU nodes, and *split* containers, which use more NUMA nodes
-than they need. ``core.state.gpu_nics`` defines *near*, and a *team* of containers.
+than they need. A NIC is *near* a GPU if the machine has no nearer NIC. A *team* is the containers of a pod
+that use their GPUs and NICs together. ``core.state.gpu_nics`` has the exact rules.
 
-The figures follow from the allocation state alone, so a daemon that only observes has them too. ``report``
-and ``assess`` add them up over the nodes. The dashboard computes them from metrics (``hack.dashboard.gain``).
+The figures follow from the allocation state alone, so a daemon can compute them even if it places no devices.
+``report`` and ``assess`` add them up over the nodes. The dashboard computes them from metrics
+(``hack.dashboard.gain``).
 """
 
 from __future__ import annotations
@@ -24,7 +26,10 @@ from numaplace.core.state.unlocated import without_numa_node, without_pci_path
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """``count`` of ``total`` things have a property. ``unknown`` further ones could not be judged."""
+    """A ratio such as "6 of 8 GPUs have a near NIC", where ``count`` is 6 and ``total`` is 8.
+
+    ``unknown`` counts the items that could not be judged. They are not part of ``total``.
+    """
 
     count: int = 0
     total: int = 0
@@ -36,7 +41,10 @@ class Figure:
 
 @dataclass(frozen=True, slots=True)
 class GpuRoom:
-    """The GPU nodes on which no GPU is in use, and the healthy ``free`` GPUs of the other nodes.
+    """The unused GPU capacity of one or more nodes.
+
+    ``empty_nodes`` counts the GPU nodes on which no GPU is in use. ``free`` counts the healthy free GPUs of
+    the other nodes.
 
     The daemon does not know whether its node is cordoned, so a drained node counts as empty. As in the
     scheduler, each time slice or MIG instance counts as one GPU. ``free_shares`` says how many of the
@@ -76,9 +84,10 @@ def near_gpus(snapshot: Snapshot, located: LocatedResources, *, flat_bus: bool) 
 
 
 def _unlocated_pairs(team: Team, located: LocatedResources, *, unlocated: list[ResourceName]) -> int:
-    """Return how many GPUs of the team could have a NIC of their own.
+    """Return how many of the team's GPUs count as unknown because PCI paths are missing.
 
-    The result is 0 unless the team has devices of an ``unlocated`` resource, whose PCI paths are not known.
+    ``unlocated`` names the resources without PCI paths. If the team has none of their devices, the result is
+    0. Otherwise it is the number of the team's GPUs or of its NICs, whichever is smaller.
     """
     held = ids_by_resource(block for container in team for block in container.devices)
     if held.keys().isdisjoint(unlocated):
@@ -108,7 +117,7 @@ def gpu_room(snapshot: Snapshot, located: LocatedResources) -> GpuRoom:
 def split_containers(snapshot: Snapshot, located: LocatedResources) -> Figure:
     """Count the split containers, among those with devices, exclusive CPUs or memory of a NUMA node.
 
-    A container that seems aligned is unknown if one of its GPUs or NICs has no NUMA node.
+    A container that does not seem to be split counts as unknown if one of its GPUs or NICs has no NUMA node.
     """
     return sum(_judge_containers(snapshot, located), Figure())
 

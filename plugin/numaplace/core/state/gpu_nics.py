@@ -1,4 +1,4 @@
-"""Judges the NICs of running pods, for ``report``, ``assess``, the metrics and the study.
+"""Counts how well the NICs of running pods match their GPUs, for reports, metrics and simulations.
 
 Kubernetes gives a container GPUs and NICs, but does not pair them: NCCL lets each GPU use the nearest NICs.
 This module estimates those pairs, and counts only faults that another placement could have avoided. Judging
@@ -6,11 +6,11 @@ by the absolute PCI distance would instead blame every pod on a machine whose NI
 or that has fewer NICs than GPUs.
 
 - A *team* is a pod's containers whose GPUs and NICs work together. It is usually a single container.
-- A *port* is a NIC's link, which all VFs of a PF share. A GPU with all its time slices or partitions is one
-  ``Port`` too.
+- A *port* is a NIC's link, which all VFs of a PF share. The class ``Port`` also represents a GPU, together
+  with all its time slices or partitions.
 - A NIC is *near* a GPU if the machine has no nearer NIC among the resources that the team requested.
-- A *rail* is a resource with a single card, such as ``rail0``. Within its own resource, that card would
-  always be the nearest, so it is compared with the cards of all rails.
+- A *rail* is a resource with a single card, such as ``rail0``. That card has no competitor in its own
+  resource, so it would always count as near. It is therefore compared with the cards of all rails.
 
 For example, one switch has the GPUs ``a b`` and the ports ``p q``, and another has ``c`` and ``r``:
 
@@ -64,9 +64,10 @@ def numa_distance(topology: NumaTopology, one: int, other: int) -> int:
 
 
 def remoteness(topology: NumaTopology, level: Level, gpu_mask: int, nic_mask: int) -> tuple[Level, int]:
-    """Return the rank of a NIC that is ``level`` away from a GPU. The NICs of the lowest rank are *near*.
+    """Rank a NIC by its distance from a GPU. The NICs of the lowest rank are *near*.
 
-    All NICs within reach of GPUDirect RDMA rank alike. Those on other NUMA nodes rank by the NUMA distance.
+    ``level`` is the PCI distance between the two. All NICs within reach of GPUDirect RDMA rank alike. NICs on
+    other NUMA nodes rank by the NUMA distance.
     """
     return max(level, GPUDIRECT), numa_distance(topology, gpu_mask, nic_mask) if level is Level.SYS else 0
 
@@ -74,7 +75,7 @@ def remoteness(topology: NumaTopology, level: Level, gpu_mask: int, nic_mask: in
 def teams_of(pod: PodUse, kinds: Kinds) -> list[Team]:
     """Return the pod's teams. Each container with both GPUs and NICs is a team by itself.
 
-    The containers with only one of the two form one more team, if together they have both.
+    If some containers have only GPUs and others have only NICs, all those containers form one more team.
     """
     has = [(one, _PAIR & {kind_of(block.resource, kinds) for block in one.devices}) for one in pod.containers]
     teams: list[Team] = [(one,) for one, found in has if found == _PAIR]
@@ -130,11 +131,11 @@ class _TeamDevices:
 def _assign_ports(
     left: dict[Port, set[Port]], count: int, users: dict[Port, set[Port]]
 ) -> Iterator[tuple[Port, Port]]:
-    """Assign at most ``count`` GPUs to their least used port, and yield each GPU with its port.
+    """Assign a port to at most ``count`` GPUs, and yield the pairs. Each GPU gets its least used port.
 
     ``left`` has the usable ports of each unassigned GPU, and ``users`` the GPUs of each port. Both are
-    updated. Among equally used ports, the GPU with the fewest choices goes first, so that no other takes its
-    only port.
+    updated. Among equally used ports, the GPU with the fewest choices goes first, so that no other GPU takes
+    its only port.
     """
     for _ in range(min(count, len(left))):
         *_, gpu, port = min((len(users[p] - {g}), len(left[g]), g, p) for g in left for p in left[g])
@@ -146,8 +147,8 @@ def _assign_ports(
 class _Machine:
     """The GPUs and NIC ports that have a PCI path.
 
-    A resource with a single card counts among the ``rails`` only if, for some GPU, no other such resource is
-    nearer.
+    ``rails`` is chosen from the NIC resources that have a single card. Such a resource is a rail if its card
+    is the nearest of those cards to at least one GPU.
     """
 
     def __init__(self, topology: NumaTopology, located: LocatedResources) -> None:
@@ -170,7 +171,7 @@ class _Machine:
         return {port for name in resources for port in self.nics[name] & nearest}
 
     def far_nics(self, resource: ResourceName, held: set[DeviceId], *, gpus: Collection[Port]) -> int:
-        """Return how many of the held NICs are near none of the GPUs, although near ones could replace them.
+        """Count the ``held`` NICs that are near none of the GPUs, and that a near NIC could have replaced.
 
         For example, a GPU has four NICs under its switch. If its container has one of them and three other
         NICs, three are far. If it has all four and three others, none is far.

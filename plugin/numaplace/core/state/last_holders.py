@@ -2,8 +2,9 @@
 
 A restarted kubelet serves PodResources before it has admitted its running pods again. So such a pod vanishes
 from one PodResources List, and returns in a later List with its old devices, without any Allocate call. That
-looks as if the kubelet had called another plugin instead of numaplace. The difference is that the same pod
-was the devices' last holder.
+looks as if the kubelet had called another plugin instead of numaplace. To tell the two cases apart, this
+module remembers the last pod that held each device. If the devices return with that same pod, the kubelet has
+only admitted the pod again.
 """
 
 from __future__ import annotations
@@ -16,7 +17,10 @@ from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.state.list_change import ListChange
 
 READMISSION_SECONDS = 120.0
-"""Pods return within this time after a restart. A later pod with an old name and its old devices is new."""
+"""Running pods return to the List within this time after a kubelet restart.
+
+After that time, a pod counts as new even if it has the name and the devices of an earlier pod.
+"""
 
 _Device = tuple[ResourceName, DeviceId]
 
@@ -36,7 +40,7 @@ class LastHolders:
         return LastHolders({**self._pods, **vanished}, self._restarted_at_seconds) if vanished else self
 
     def returned(self, change: ListChange, resource: ResourceName) -> set[DeviceId]:
-        """Return the devices of this resource that the List shows with their last holder, after a restart."""
+        """Return the devices that the List shows with the same pod as before the kubelet's restart."""
         if change.taken_at_seconds - self._restarted_at_seconds > READMISSION_SECONDS:
             return set()
         return {

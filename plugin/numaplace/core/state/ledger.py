@@ -1,18 +1,22 @@
 """Tracks *grants*, which are numaplace's responses to Allocate, and the times at which devices became free.
 
-A grant is *in flight* until a PodResources List shows its devices, and they count as in use meanwhile. Their
-absence from a List proves little: the List may be older than the grant, and init containers keep devices
-without being listed (kubernetes/kubernetes#126765). A grant that is never listed expires:
+A grant is *in flight* until a PodResources List shows its devices, and the devices count as in use meanwhile.
+If a List lacks the devices, they may still be in use: the List may be older than the grant, and init
+containers keep devices without being listed (kubernetes/kubernetes#126765). A grant that is never listed
+expires in one of three ways:
 
-- when the kubelet offers its devices in a GetPreferredAllocation call, because only free or reusable devices
-  are available there;
-- at the first later List without its pod, which was then rejected or deleted, or after ``pod_lost``;
-- if its pod is unknown, at the first List in which no pod can have its devices (``core.state.suspects``). At
-  the latest, that is the first List after ``GRANT_GRACE_SECONDS`` or a kubelet restart. An init container may
-  still have the devices. They then count as free, but the kubelet does not offer them.
+- The kubelet offers the grant's devices in a GetPreferredAllocation call. It offers only devices that are
+  free or reusable.
+- A later List lacks the grant's pod, so that pod was rejected or deleted. ``pod_lost`` has the same effect on
+  the grants whose pod is unknown.
+- The grant's pod is unknown, and a List shows that no pod can have the devices (``core.state.suspects``).
+  Without that proof, the grant expires at the first List after ``GRANT_GRACE_SECONDS`` or after a kubelet
+  restart. An init container may then still have the devices. numaplace counts them as free, but the kubelet
+  does not offer them.
 
-A grant's pod is known from the GetPreferredAllocation before it. The kubelet skips that call for devices that
-a container reuses, and if exactly the requested number is free on the chosen NUMA nodes.
+numaplace learns a grant's pod during the GetPreferredAllocation call that precedes Allocate. The kubelet
+skips that call in two cases: the container reuses devices, or the chosen NUMA nodes have exactly the
+requested number of free devices.
 
 Times come from the caller's monotonic clock.
 """
@@ -28,14 +32,14 @@ from numaplace.core.state.list_change import ListChange
 GRANT_GRACE_SECONDS = 30.0
 """How long a grant without a known pod may stay in flight.
 
-This is longer than it takes to admit many containers with slow vendor plugins, but shorter than most pods
-run.
+It is longer than the admission of many containers with slow vendor plugins, but shorter than the lifetime of
+most pods.
 """
 
 MAX_FREED_PER_RESOURCE = 1024
 """Only this many of the most recently freed devices keep the time at which they became free.
 
-The other devices count as free for the longest time.
+The other devices are treated as if they had been free longer than any of these.
 """
 
 _LOST_POD: PodKey = ("", "")
@@ -129,7 +133,7 @@ class GrantLedger:
         )
 
     def _reusing_pod(self, grant: Grant) -> PodKey | None:
-        """Return the pod of the latest grant, if its init containers have left these devices."""
+        """Return the pod of the latest grant, if ``grant`` reuses devices of that pod's init containers."""
         pod = self.latest.pod if self.latest and self.latest.may_reuse else None
         return pod if pod and grant.ids <= self.known_of(pod, grant.resource) else None
 
@@ -194,8 +198,8 @@ class GrantLedger:
     def lost(self, change: ListChange) -> IdsByResource:
         """Return the devices in flight whose pod has ended.
 
-        The first List of a restarted kubelet may still lack running pods, so a pod's absence from it does not
-        count.
+        A pod has ended if the List lacks it. The first List of a restarted kubelet is an exception, because
+        it may still lack running pods.
         """
         pods = {
             grant.pod

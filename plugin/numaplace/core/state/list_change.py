@@ -1,6 +1,7 @@
 """The difference between two consecutive PodResources Lists, computed once for all consumers.
 
-The List decoder returns the same object for an unchanged pod, so most pods are skipped by identity.
+The List decoder returns the same object for an unchanged pod, so an identity check skips most pods without
+comparing their contents.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ class PodChanges:
     """The pods that are new, or whose resources have changed."""
     gone: frozenset[PodKey] = _NO_KEYS
     added: frozenset[PodKey] = _NO_KEYS
-    """The changed pods that are new, or that have more entries of their name than before."""
+    """The pods that are new. This includes a pod that is listed beside an ended pod of the same name."""
     emptied: frozenset[PodKey] = _NO_KEYS
     """The changed pods that have lost all their resources, which may mean that the pod was recreated."""
 

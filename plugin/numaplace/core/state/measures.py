@@ -17,10 +17,12 @@ from numaplace.core.state.snapshot import Snapshot
 
 @dataclass(frozen=True, slots=True)
 class Measures:
-    """The measures of one node, or their mean over several simulated runs, which is why counts are floats.
+    """The measures of one node, or their mean over several simulated runs.
 
-    ``gpus``, ``far``, ``sharing`` and ``far_nics`` count the GPUs of pods with NICs, and their faults. They
-    are the sums of the fields of ``gpu_nics.GpuNics``.
+    The counts are floats, so that they can hold a mean. ``gpus`` counts the GPUs of pods with NICs. ``far``
+    counts those GPUs that have no near NIC, and ``sharing`` those that needlessly share a NIC's port.
+    ``far_nics`` counts the NICs that are near none of their pod's GPUs. ``gpu_nics.GpuNics`` has the exact
+    rules.
     """
 
     rejected: float = 0
@@ -32,7 +34,10 @@ class Measures:
     empty: float = 0
     """NUMA nodes on which no device and no exclusive CPU is in use."""
     imbalance: Mapping[ResourceName, float] = field(default_factory=dict)
-    """By resource, except memory: the used percentage of the fullest NUMA node minus that of the emptiest."""
+    """The gap between the fullest and the emptiest NUMA node for each resource except memory.
+
+    It is in percentage points. For example, it is 50 if 75 % and 25 % of their GPUs are in use.
+    """
     gpus: float = 0
     far: float = 0
     sharing: float = 0

@@ -2,8 +2,8 @@
 
 This is the project's only definition of a *split* container. Events, the commands and the metrics use it.
 
-NICs are meant to follow GPUs to any NUMA node. So they do not make a container split if their resource has no
-NICs nearer to the GPUs.
+A container's NICs should be as near to its GPUs as possible, but the nearest NICs of a resource may be on
+another NUMA node. Such NICs do not make the container split, because no better choice exists.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ from numaplace.core.state.gpu_nics import Team, numa_distance, teams_of
 from numaplace.core.state.snapshot import Snapshot
 
 MAX_COMBINATIONS = 256
-"""The most sets of NUMA nodes of one size to try. A container that needs a larger search is not reported."""
+"""The limit on the sets of NUMA nodes that ``least_width`` tries for each size of set.
+
+A container that would need a larger search is not reported as split.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +62,7 @@ def misaligned_in(pod: PodUse, snapshot: Snapshot, *, kinds: Kinds) -> Iterator[
 
 
 def _sufficient_width(snapshot: Snapshot, container: ContainerUse) -> int:
-    """Return how many NUMA nodes would suffice for the container, if it uses more than that; else 0."""
+    """Return how many NUMA nodes a split container would need. Return 0 if it uses no more than it needs."""
     if width(snapshot.container_mask(container)) < 2:
         return 0
     amounts = amounts_with_topology(snapshot, container)
@@ -67,10 +70,10 @@ def _sufficient_width(snapshot: Snapshot, container: ContainerUse) -> int:
 
 
 def _nics_follow(snapshot: Snapshot, team: Team, container: ContainerUse, *, kinds: Kinds) -> bool:
-    """Return whether each NIC is as near to one of the ``team``'s GPUs as any NIC of its resource can be.
+    """Return whether each of the container's NICs is the nearest choice for one of the ``team``'s GPUs.
 
-    The team is the containers that use their GPUs and NICs together (``gpu_nics``). Only NUMA distances
-    count.
+    The team is the containers that use their GPUs and NICs together (``gpu_nics``). A NIC is the nearest
+    choice if no NIC of the same resource is nearer to that GPU. Only NUMA distances count.
     """
     held = (one for member in team for one in snapshot.held(member))
     gpus = {mask for name, mask, _ in held if mask and kind_of(name, kinds) is DeviceKind.GPU}
@@ -110,7 +113,8 @@ def least_width(snapshot: Snapshot, amounts: Amounts, *, below: int) -> int:
 def _least_mask(snapshot: Snapshot, container: ContainerUse) -> int:
     """Return the mask of the NUMA nodes that the container uses.
 
-    A device that belongs to several NUMA nodes adds only one of them, and none if one is already used.
+    A device may belong to several NUMA nodes. If the container already uses one of them, the device adds
+    nothing to the mask. Otherwise it adds only one of its NUMA nodes.
     """
     single, several = 0, []
     for resource, mask, _ in snapshot.held(container):

@@ -74,7 +74,10 @@ class NodeState:
     claims: Claims = field(default_factory=Claims)
     """The DRA devices. ``snapshot`` leaves them out, and ``Claims.counted_in`` adds them."""
     version: int = 0
-    """States with the same version have equal snapshots, except for the time of the List."""
+    """A counter that rises whenever the snapshot may have changed.
+
+    The time of the List is an exception: a newer List with the same contents keeps the version.
+    """
     _memo: _Memo = field(default_factory=_Memo, compare=False, repr=False)
 
     # Events.
@@ -153,7 +156,7 @@ class NodeState:
     def with_bridges(
         self, resource: ResourceName, gpus: Collection[DeviceId], sets: Collection[Ids]
     ) -> NodeState:
-        """Note the NVLink bridges among these GPUs. They outlast a restart of the plugin."""
+        """Note the NVLink bridges among these GPUs. The bridges are kept if the vendor plugin restarts."""
         if (before := self.located.get(resource)) is None:
             return self
         linked = replace(before, bridges=before.bridges.learned(gpus, sets))
@@ -175,7 +178,10 @@ class NodeState:
         called_at_seconds: float,
         now_seconds: float,
     ) -> NodeState:
-        """Note the response to a GetPreferredAllocation call, so that its Allocate gets the same pod."""
+        """Note the response to a GetPreferredAllocation call.
+
+        The Allocate call that follows with these ids is then attributed to the same pod.
+        """
         logs = self.logs
         if attribution is not None:
             admission = logs.admission.decided(
@@ -268,7 +274,7 @@ class NodeState:
         return self.logs.stability.changing_pods(self.listed.taken_at_seconds)
 
     def may_be_admitting_until(self, resources: Collection[ResourceName], *, specs: Specs) -> float | None:
-        """Return the time until which the kubelet may request these resources for a listed pod.
+        """Return until when a listed pod may still be under admission, and may request these resources.
 
         Return ``None`` if no listed pod may still be under admission for them.
         """
@@ -277,9 +283,9 @@ class NodeState:
         )
 
     def incoming_pods(self, specs: Specs) -> tuple[Pod, ...]:
-        """Return the pods that are bound to the node, and that are either not listed yet or still changing.
+        """Return the pods that are bound to the node, and whose admission has not begun or may still run.
 
-        The second kind are the ``changing_pods``.
+        These are the pods that no List has shown yet, and the ``changing_pods``.
         """
         return self.logs.announced.incoming_pods(specs, self.listed, changing_pods=self.changing_pods)
 
@@ -291,10 +297,10 @@ class NodeState:
     def unlisted_or_in_flight(self, *, but: tuple[ResourceName, Ids] | None = None) -> IdsByResource:
         """Return the ``unlisted`` devices and those in flight, except the devices ``but``.
 
-        Use this only when the List should show all other grants. That is the case if ``but`` are the devices
-        of the container under admission, or if no admission has run for a while. A device in the result then
-        either belongs to an init container, or is free again after a failed admission. The List does not show
-        which of the two is the case.
+        Use this only when the List has had time to show every grant other than ``but``. That is true if
+        ``but`` are the devices of the container under admission, or if no admission has run for a while. A
+        device in the result is then missing from the List for one of two reasons. It belongs to an init
+        container, or it is free again after a failed admission. The List does not show which reason applies.
         """
         found = dict(self.unlisted)
         for resource, ids in self.ledger.in_flight().items():
@@ -401,8 +407,8 @@ class NodeState:
     ) -> Amounts:
         """Guess which other devices the container still needs.
 
-        The guess consists of the resources that earlier containers with the same request had, except those
-        that are already ``allocated`` to this container.
+        The guess comes from earlier containers that had ``size`` devices of this resource (``companions``).
+        It omits the resources that are already ``allocated`` to this container.
         """
         usual = self.logs.companions.companions(resource, size)
         return {name: amount for name, amount in usual.items() if name not in allocated}

@@ -1,8 +1,8 @@
 """Detects when a pod has all its devices, so that an Event can report its actual placement.
 
 A container gets one resource after another. A pod is therefore reported once a later pod proves that it has
-finished admission (``core.state.admission``). The last pod of a burst has no such proof, so a pod is also
-reported when its entry in the PodResources List has been unchanged for ``SETTLED_SECONDS``.
+finished admission (``core.state.admission``). There may never be a later pod, so a pod is also reported when
+its entry in the PodResources List has been unchanged for ``SETTLED_SECONDS``.
 """
 
 from __future__ import annotations
@@ -49,8 +49,8 @@ class PlacedPodsLog:
 
         ``complete`` names the pods that have finished admission. ``known`` names the pods whose specs are
         known; a pod is not reported until it is among them. ``claiming`` names the pods that have devices
-        through DRA. They are reported even if the List shows no devices for them. A pod's claims can become
-        known later than the first List that shows the pod.
+        through DRA. They are reported even if the List shows no devices for them. A pod may enter
+        ``claiming`` some time after it first appears in a List, and is reported then.
         """
         first, before = self._seen is None, self._seen or {}
         seen = {key: before[key] for key in before.keys() & change.entries.keys() - change.pods.changed}

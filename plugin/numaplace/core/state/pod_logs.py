@@ -1,4 +1,4 @@
-"""Groups the records about pods that are updated after each PodResources List."""
+"""Groups the records that track the node's pods. Each PodResources List updates all of these records."""
 
 from __future__ import annotations
 
@@ -33,6 +33,6 @@ class PodLogs:
         )
 
     def after_kubelet_restart(self) -> PodLogs:
-        """Forget which pods have finished admission, and which devices the former kubelet has released."""
+        """Forget which pods finished admission, and which devices were released, before the restart."""
         unlisted = self.unlisted.after_kubelet_restart()
         return replace(self, admission=AdmissionLog(), stability=StabilityLog(), unlisted=unlisted)

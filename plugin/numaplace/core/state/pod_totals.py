@@ -40,7 +40,11 @@ class Contribution:
 
 
 def contribution_of(pod: PodUse) -> Contribution:
-    """Return a pod's resources. Pod-level CPUs and memory include the containers' (``server_v1.go``)."""
+    """Return a pod's resources.
+
+    If the List shows pod-level CPUs or memory, those already include the CPUs or memory of the pod's
+    containers (``server_v1.go``). They are not counted twice.
+    """
     devices = ids_by_resource(block for container in pod.containers for block in container.devices)
     pod_level = {block.type for block in pod.memory}
     inner = (
@@ -59,7 +63,10 @@ def contribution_of(pod: PodUse) -> Contribution:
 
 @dataclass(frozen=True, slots=True)
 class ResourceState:
-    """One device resource: all its devices, the ids in use, and a *tally* that counts both by NUMA node."""
+    """The devices of one resource, and the ids of those in use.
+
+    The *tally* counts the allocatable and the allocated devices of each NUMA node.
+    """
 
     table: DeviceTable
     in_use: frozenset[DeviceId]
@@ -196,7 +203,10 @@ class ContributionCache:
 def _recounted(
     tally: Tally, before: frozenset[_K], now: frozenset[_K], *, masks: Mapping[_K, int]
 ) -> dict[int, int]:
-    """Return how many units of each mask are in use ``now``, from the tally of those in use ``before``."""
+    """Return the number of devices or CPUs that are in use ``now``, for each NUMA mask.
+
+    ``tally`` has the counts for the ids that were in use ``before``, so only the difference is counted.
+    """
     used = {mask: allocated for mask, _, allocated in tally.groups if allocated}
     _count(used, filter(None, map(masks.get, before - now)), -1)
     _count(used, filter(None, map(masks.get, now - before)), 1)

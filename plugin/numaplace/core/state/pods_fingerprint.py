@@ -1,10 +1,12 @@
-"""Computes the pod fingerprint of a NodeResourceTopology, which tells a scheduler which pods it accounts for.
+"""Computes the pod fingerprint of a NodeResourceTopology object.
 
-This reimplements github.com/k8stopologyawareschedwg/podfingerprint v0.2.2. The fingerprint may cover only the
-pods with exclusive resources, for which scheduler-plugins has had two rules
-(``resourcerequests.AreExclusiveForPod``). Up to v0.34.7, every container and every extended resource counts.
-Later versions (dd26e302, 2f4c972e) skip init containers other than sidecars, and resources that are in no
-zone of the NodeResourceTopology.
+The fingerprint is a hash of pod names. It tells a scheduler which pods the object accounts for. This module
+reimplements github.com/k8stopologyawareschedwg/podfingerprint v0.2.2.
+
+A fingerprint covers either all pods, or only the pods with exclusive resources. scheduler-plugins has had two
+rules for which pods those are (``resourcerequests.AreExclusiveForPod``). Under the older rule, up to v0.34.7,
+every container and every extended resource counts. The newer rule (commits dd26e302 and 2f4c972e) skips init
+containers other than sidecars, and resources that are in no zone of the NodeResourceTopology.
 """
 
 from __future__ import annotations
@@ -89,8 +91,8 @@ def counted_pods(
 ) -> tuple[FingerprintMethod, list[PodKey]]:
     """Return the method to publish and the pods that it counts.
 
-    The scheduler's version is unknown. While the two rules disagree about a pod, the method is ``all``, which
-    means the same in every version.
+    numaplace does not know which rule the scheduler's version uses. So while the two rules disagree about any
+    pod, the method ``all`` is published. That method means the same in every version.
     """
     if method is FingerprintMethod.EXCLUSIVE and all(
         requests.in_any_container == (requests.cpus_or_memory or not requests.extended.isdisjoint(in_zones))

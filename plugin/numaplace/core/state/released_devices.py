@@ -1,10 +1,10 @@
-"""Finds the devices that the kubelet's checkpoint names for pods that have ended.
+"""Finds free devices that the kubelet's checkpoint still assigns to pods that have ended.
 
 The kubelet removes an ended pod from its checkpoint only at the next admission, before it computes any hint
 (``UpdateAllocatedDevices``). ``unlisted_devices`` recognizes such devices if a PodResources List has shown
 their pod. After a reboot, however, the kubelet rejects the node's pods before the daemon has listed them.
-Their devices would then look like those of init containers, and numaplace could not steer the first
-replacement pod (``core.steering``).
+Their devices would then look like those of init containers, and would count as in use. numaplace could then
+not influence the kubelet's choice of NUMA nodes for the first replacement pod (``core.steering``).
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ def released_devices(
     container name.
 
     The UID of a static pod in the checkpoint differs from its UID at the API server. So a checkpoint entry
-    with an unknown UID still counts as in use if any active pod has an init container with the entry's
-    container name.
+    with an unknown UID may still belong to an active pod. Such an entry counts as in use if its container has
+    the same name as an init container of any active pod.
     """
     if active.dropped or active.pods.keys() != set(listed):
         return {}

@@ -26,7 +26,10 @@ class Requester:
     requested: frozenset[ResourceName] | None = None
     """The names of all resources that the container requests; ``None`` if its spec is not known."""
     pending: Amounts = field(default_factory=dict)
-    """The amounts that the kubelet will allocate after this call's devices. Without a spec, it is a guess."""
+    """The container's other requests, which the kubelet will allocate after this call.
+
+    If the container's spec is not known, they are guessed from earlier containers.
+    """
     allocated: IdsByResource = field(default_factory=dict)
     """The devices that the container already has."""
     allocated_mask: int = 0

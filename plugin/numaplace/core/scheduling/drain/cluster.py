@@ -77,9 +77,10 @@ class NodeTerm:
 
 @dataclass(frozen=True, slots=True)
 class PodTerm:
-    """Selects pods, and names the Node label whose values are the *domains* in which they are counted.
+    """A term of a pod affinity, an anti-affinity or a spread constraint.
 
-    ``namespaces`` is ``None`` for all of them.
+    The pods that it selects are counted per value of the Node label ``topology_key``. ``namespaces`` is
+    ``None`` if the term applies to all namespaces.
     """
 
     topology_key: str
@@ -133,7 +134,7 @@ class Requests:
     """A pod's requests.
 
     ``total`` is the request that the scheduler counts. ``aligned`` has the devices, whole CPUs and bytes that
-    must be aligned, and ``devices`` only the devices among those.
+    need NUMA alignment. ``devices`` has only the devices of ``aligned``.
     """
 
     total: Amounts

@@ -1,8 +1,9 @@
-"""The conditions that a node must meet for a request, and for the Pending pod that has this request.
+"""The conditions that a node must meet, so that freeing it helps a Pending pod.
 
-A request such as ``gpu=8`` does not show that its pod selects a certain GPU model and needs 96 CPUs. Without
-those conditions, a plan could free a node with another GPU model. An empty node with another model could also
-make it seem that no plan is needed.
+The user gives ``numaplace fit`` a request such as ``gpu=8``, and gets a *plan* of evictions that makes room
+for it (``plan``). But the Pending pod with that request may also select a certain GPU model and need 96 CPUs.
+Without those conditions, a plan could free a node with another GPU model. An empty node with another model
+could also make it seem that no plan is needed.
 """
 
 from __future__ import annotations
@@ -20,7 +21,10 @@ _HOSTNAME = "kubernetes.io/hostname"
 
 
 def matching_pods(cluster: Cluster, request: Amounts) -> list[ClusterPod]:
-    """Return the Pending pods that request exactly these amounts, or else exactly these devices."""
+    """Return the Pending pods that request exactly these amounts.
+
+    If there is no such pod, compare only the amounts of devices.
+    """
     sums = _as_sums(request)
     devices = {name: amount for name, amount in request.items() if is_extended_resource(name)}
     for amounts in filter(None, (sums, devices)):
@@ -43,8 +47,8 @@ class Demand:
     """The requirements of the pod for which a node is to be freed.
 
     ``request`` is the user's request, and ``pod`` a Pending pod that matches it, if any. For each resource
-    that needs NUMA alignment, ``aligned`` has the larger of those two amounts. ``request`` and ``aligned``
-    count whole CPUs.
+    that needs NUMA alignment, ``aligned`` has the user's amount or the pod's amount, whichever is larger.
+    ``request`` and ``aligned`` count whole CPUs.
     """
 
     def __init__(self, cluster: Cluster, request: Amounts, pod: ClusterPod | None = None) -> None:
@@ -67,7 +71,7 @@ class Demand:
         return self.aligned == self.request or alignment.has_room(name, self.aligned, without=())
 
     def mismatch(self, node: ClusterNode) -> str:
-        """Return why the node is unsuitable whatever is evicted, or an empty string if evictions may help.
+        """Return why no eviction can make the node suitable, or an empty string if evictions may help.
 
         The reason continues a sentence that begins with the node's name.
         """
@@ -77,8 +81,9 @@ class Demand:
             return f"does not match the node selector or affinity of {self.pod}"
         if self.pod and not self.pod.constraints.tolerates(node.taints):
             return f"has a taint that {self.pod} does not tolerate"
-        # An eviction can lift only a limit per node. It cannot lift a limit per zone, because the evicted
-        # pod's replacement may stay in the same zone.
+        # An eviction can satisfy an anti-affinity or spread constraint that counts pods per node. It cannot
+        # satisfy a constraint that counts them per zone, because the evicted pod's replacement may stay in
+        # the same zone.
         if not all(limit.on(node) for limit in self._limits if limit.topology_key != _HOSTNAME):
             return NEIGHBOURS
         return ""

@@ -54,8 +54,8 @@ def affinity_limits(
     """Yield the limits that inter-pod affinity puts on one new pod, following ``satisfyPodAffinity``.
 
     For each term, the new pod's domain must already have a pod that matches all terms. There is one
-    exception: if no such pod exists and the new pod matches its own terms, it may take any node that has the
-    terms' topology labels.
+    exception, so that a workload's first pod can start. If no existing pod matches the terms, but the new pod
+    itself does, the new pod may take any node that has the terms' topology labels.
     """
     if not (terms := pod.constraints.affinity):
         return
@@ -67,9 +67,10 @@ def affinity_limits(
 
 
 def constrains(group: Group, other: Group) -> bool:
-    """Return whether the limits of ``group`` depend on the nodes that the replacements of ``other`` get.
+    """Return whether an anti-affinity or spread constraint of ``group`` selects the pods of ``other``.
 
-    A group is the replicas of one controller that are evicted from a node (``groups``).
+    A group is the replicas of one controller that are evicted from a node (``groups``). If the result is
+    true, the nodes that ``group`` may use depend on where the replacements of ``other`` are scheduled.
     """
     constraints = group.replica.constraints
     terms = (*constraints.anti_affinity, *(spread.term for spread in constraints.spread))

@@ -1,4 +1,4 @@
-"""Divides a node's pods with devices into the replicas that may be evicted, and the pods that must stay."""
+"""Decides which of a node's pods may be evicted, and which must stay. Only pods with devices count."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from numaplace.core.scheduling.drain.selectors import exact_selector, matches
 _MOVABLE_KINDS = ("ReplicaSet", "ReplicationController")
 """The kinds of controller whose pods are interchangeable.
 
-StatefulSet is not among them, because its pod may have a local volume, or be one rank of a gang.
+StatefulSet is not among them, because its pod may have a local volume, or belong to a *gang*: a set of pods
+that work only while all of them run.
 """
 
 
@@ -22,8 +23,8 @@ class Group:
     """The replicas of one controller on one node.
 
     They have the same labels, so the label ``selector`` for ``kubectl drain`` can only evict them together.
-    It also matches the ``inactive`` pods, which are the controller's pods on that node that have ended or are
-    terminating.
+    The selector also matches the ``inactive`` pods. Those are the controller's pods on that node that have
+    ended or are terminating.
     """
 
     owner: Owner
@@ -85,7 +86,8 @@ def _reasons_to_spare(cluster: Cluster, owner: Owner, *, pods: Sequence[ClusterP
         yield "belongs to a gang, whose pods work only together"
     if len(replicas) == 1:
         yield "is its service's only replica"
-    # This also covers a template with nodeName, whose pods would ignore the cordon.
+    # This check also spares pods whose template sets nodeName. All their replicas are on this node, and their
+    # replacements would ignore the cordon.
     if not any(pod.is_ready and pod.node != first.node for pod in replicas):
         yield "has no ready replica on another node"
     if first.constraints.tolerates([CORDON]):

@@ -1,9 +1,9 @@
 """Chooses the node to free for a request, the replicas to evict from it, and their order.
 
 The scheduler spreads replicas, so a few of them can keep a large pod off every node. A plan cordons one node
-and evicts replicas that have room elsewhere. ``demand`` decides which nodes suit the large pod, ``groups``
-which pods may be evicted, and ``slots`` whether their replacements are certain to find room. A *group* is the
-replicas of one controller on one node.
+and evicts replicas that have room elsewhere. ``demand`` decides which nodes suit the large pod. ``groups``
+decides which pods may be evicted. ``slots`` checks whether their replacements are certain to find room. A
+*group* is the replicas of one controller on one node.
 """
 
 from __future__ import annotations
@@ -19,7 +19,11 @@ from numaplace.core.scheduling.drain.groups import Group, Spared, groups_on
 from numaplace.core.scheduling.drain.slots import Alignment, Destinations, slots_by_sums
 
 MAX_SEARCHED_NODES = 100
-"""The search for one node's replicas can visit all other nodes, so a limit keeps the work linear."""
+"""The most nodes for which a plan is searched.
+
+Finding room for one node's replicas can visit all other nodes. Without this limit, the work would grow with
+the square of the cluster's size.
+"""
 
 _NO_ROOM = "has no aligned room on another node that is in use and meets its constraints"
 _CONTESTED_ROOM = "could lose its room on other nodes to another evicted replica"
@@ -40,7 +44,11 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The steps in their order. ``empty_nodes`` could take a replica, and the scheduler may prefer them."""
+    """The steps that free ``node``, in their order.
+
+    ``empty_nodes`` are nodes that could take an evicted replica, and on which no pod uses the requested
+    device resources. The scheduler may prefer them to the nodes that the steps name.
+    """
 
     node: str
     steps: tuple[Step, ...]
@@ -144,7 +152,7 @@ class Planner:
     def _needed(self, candidate: _Candidate, groups: Sequence[Group]) -> Sequence[Group]:
         """Return the groups that must be evicted.
 
-        Some can stay if the request needs only part of the node.
+        Some groups can stay if the request needs only part of the node.
         """
 
         def rank(group: Group) -> tuple[bool, int]:

@@ -1,4 +1,4 @@
-"""Label selectors: matches those of the cluster's objects, and writes one for ``kubectl drain``."""
+"""Evaluates label selectors, and builds the selector that ``kubectl drain`` needs to evict certain pods."""
 
 from __future__ import annotations
 
@@ -52,11 +52,14 @@ def matches(selector: Selector, labels: Labels) -> bool:
 
 
 def exact_selector(selected: Sequence[Labels], others: Iterable[Labels]) -> str | None:
-    """Return a selector for all of ``selected`` and none of ``others``; ``None`` if labels cannot do that.
+    """Return a selector that matches all ``selected`` pods and none of the ``others``, or ``None``.
 
-    ``kubectl drain`` can select pods only by labels, and not by name or namespace. The selector always
-    includes the replicas' revision label or, if they have none, all their common labels. That way it also
-    spares other pods that reach the node before the command runs.
+    ``kubectl drain`` can select pods only by labels, and not by name or namespace. The result is ``None`` if
+    no labels tell the two sets of pods apart.
+
+    Other pods may reach the node before the command runs, and the selector should not match them either. So
+    it always includes the revision label of the selected pods, such as ``pod-template-hash``. If they have no
+    revision label, it includes all labels that they have in common.
     """
     common = dict(set.intersection(*(set(labels.items()) for labels in selected)))
     if not common:

@@ -1,12 +1,13 @@
 """Whether the replacements of evicted replicas find room, whichever nodes the scheduler chooses.
 
-It is not enough that some assignment exists. For example, one replica needs 4 GPUs and another needs 1. One
-node has 4 free GPUs and another has 1. If the small replica comes first, the scheduler gives it the emptier
-node, and the large replica stays Pending.
+It is not enough that the replacements could all fit, because the scheduler may place them badly. For example,
+one replica needs 4 GPUs and another needs 1. One node has 4 free GPUs and another has 1. If the small replica
+comes first, the scheduler gives it the emptier node, and the large replica stays Pending.
 
 A *group* is the replicas of one controller on the drained node. A *slot* is room, with NUMA alignment, for
-one replica of a group. A *rival* is a replica of another group that may be scheduled earlier. A group is safe
-if it still has a slot for each replica after each rival has taken as many slots as it can.
+one replica of a group. A *rival* is a replica of another group that may be scheduled earlier. The check
+assumes that each rival takes as many of the group's slots as it can. A group may be evicted if a slot then
+remains for each of its replicas.
 
 In the example, the large replica has one slot, so it must have no rival. The small replica has five slots, of
 which the large replica takes four. So the plan works if it evicts the large replica first.
@@ -74,7 +75,9 @@ class Destinations:
     ) -> Iterator[int]:
         """Yield the most slots that each rival can take on this node.
 
-        A resource does not count if it needs no alignment, and suffices for all slots and all rivals.
+        A rival takes slots by using up resources that the replica needs. Resources that need NUMA alignment
+        always count. Any other resource counts only if the node has too little of it for all slots and all
+        rivals together.
         """
         free = self._cluster.free[node.name]
         scarce = {
