@@ -2,13 +2,13 @@
 
 A ``Node`` (``daemon.node``) is the object that runs one configuration; it is not the Kubernetes Node.
 
-SIGTERM and SIGINT stop the daemon. Its ListAndWatch streams end without sending an empty device list, and its
-sockets are removed.
+SIGTERM and SIGINT stop the daemon. The daemon's ListAndWatch streams end without sending an empty device
+list, and its sockets are removed.
 
-SIGHUP reloads the configuration. An invalid one changes nothing. Strategies, weights, deadlines and resources
-are changed in place. A change of sockets, host roots, the API server or the HTTP address starts a new
-``Node``, which takes over the connections to the kubelet and to vendor plugins. If the new node cannot start,
-for example because its HTTP port is in use, the old one keeps running.
+SIGHUP reloads the configuration. An invalid configuration changes nothing. Strategies, weights, deadlines and
+resources are changed in place. A change of sockets, host roots, the API server or the HTTP address starts a
+new ``Node``, which takes over the connections to the kubelet and to vendor plugins. If the new ``Node``
+cannot start, for example because its HTTP port is in use, the old ``Node`` keeps running.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from numaplace.util.logs import EventLog, logging_to
 from numaplace.util.threads import in_thread
 
 HANDOVER_SECONDS = 10.0
-"""How long a node that a reload has replaced may keep running to finish its calls in flight."""
+"""After a reload has replaced a ``Node``, the old ``Node`` has this long to finish its calls in flight."""
 
 Load = Callable[[], Loaded]
 _T = TypeVar("_T")

@@ -1,4 +1,4 @@
-"""The pods that are on their way to the node, before the kubelet lists them.
+"""Tracks the pods that are about to reach the node, and that the kubelet's PodResources API lacks so far.
 
 The *binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound.
 """
@@ -14,7 +14,7 @@ from numaplace.core.state.node_state import NodeState
 from numaplace.util.recent import Recent
 
 BINDING_SECONDS = 3.0
-"""How long a pod that the binding gate has allowed counts as arriving while it is still unbound."""
+"""After the binding gate allows a pod, the pod counts as arriving for this long, even if it is not bound."""
 MAX_PODS = 128
 
 

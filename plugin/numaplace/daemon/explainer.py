@@ -21,17 +21,17 @@ PAUSE_FACTOR = 4.0
 DENIAL_SECONDS = 0.25
 
 NodeAtMoment = Callable[[], KnownNode | None]
-"""Returns the node as it was when this function was created, or ``None`` before the first PodResources List.
+"""A function that returns the node's state as it was when ``Explainer.capture`` was called.
 
-It may be called in any thread.
+It returns ``None`` if there was no PodResources List yet. It may be called in any thread.
 """
 
 
 class Explainer:
     """Explains why the kubelet rejects a pod. Call ``capture`` on the event loop to snapshot the node.
 
-    Await ``prepare`` before ``capture``. It takes the pod and a timeout in seconds, and reads the inputs that
-    are needed only for this pod.
+    Await ``prepare`` before ``capture``. ``prepare`` takes the pod and a timeout in seconds, and reads the
+    inputs that are needed only for this pod.
     """
 
     def __init__(

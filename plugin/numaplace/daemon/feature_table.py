@@ -1,4 +1,4 @@
-"""The daemon's features: which configuration turns each on, and which other features it is given.
+"""The table of the daemon's features, with the condition that enables each feature and its dependencies.
 
 A *feature* is a part of the daemon that implements ``daemon.feature.Feature``. A feature that is off is not
 imported, so it takes no memory.
@@ -102,9 +102,10 @@ def import_features(config: Config) -> None:
 
 
 class Features:
-    """The features of one node.
+    """The features of one ``Node``, the object that runs one configuration of the daemon.
 
-    ``arguments`` has further keyword arguments for a row's feature. They are objects that outlive the node.
+    ``arguments`` has further keyword arguments for a row's feature. They pass in the objects that must
+    survive when a reload replaces the ``Node``.
     """
 
     def __init__(self, services: NodeServices, arguments: Mapping[Row[Any], Mapping[str, object]]) -> None:

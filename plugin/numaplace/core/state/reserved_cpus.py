@@ -1,12 +1,12 @@
 """Removes the CPUs that PodResources lists for a container although they are not exclusive.
 
-StarlingX's kubelet runs each platform container on the reserved CPUs. It runs a container that requests
-isolated CPUs on other reserved CPUs. Its CPU manager records these sets as assignments, so the PodResources
-List shows them. They take nothing from the pool of exclusive CPUs, and many containers share them. For
-example, with the reserved CPUs 0-1, every container of ``kube-system`` is listed with 0-1.
+StarlingX's kubelet runs each platform container on the reserved CPUs. If a container requests isolated CPUs,
+that kubelet runs it on a different set of reserved CPUs. The CPU manager records both sets as assignments, so
+the PodResources List shows them. These CPUs take nothing from the pool of exclusive CPUs, and many containers
+share them. For example, with the reserved CPUs 0-1, every container of ``kube-system`` is listed with 0-1.
 
 Two similar kinds of entry are left unchanged: a container with CPUs that the machine lacks, and a container
-with both reserved and allocatable CPUs (kubernetes/kubernetes#140495). They contradict the kubelet's
+with both reserved and allocatable CPUs (kubernetes/kubernetes#140495). Both kinds contradict the kubelet's
 configuration, and ``core.prediction.state`` reports that.
 """
 
@@ -29,7 +29,8 @@ def without_reserved_cpus(
 ) -> tuple[PodUse, ...]:
     """Return the pods, with the CPUs removed from each container that has only reserved CPUs.
 
-    ``known`` has the previous result. An unchanged pod stays the same object, on which the caches rely.
+    ``known`` has the result of the previous call. If a pod has not changed since, the same object is returned
+    again, because the caches recognize unchanged pods by identity.
     """
     exclusive = allocatable.cpus
     if not exclusive or not any(

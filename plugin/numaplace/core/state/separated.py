@@ -1,7 +1,9 @@
-"""Finds the pods whose containers the scope ``container`` has put on different NUMA nodes.
+"""Finds the *separated* pods, whose containers are on different NUMA nodes.
 
-KEP-6007 defines this behaviour: the first container changes its NUMA node's score, so ``least-allocated``
-sends the second one elsewhere. Containers that share hugepages or memory then work across NUMA nodes.
+Under the Topology Manager's scope ``container``, each container is placed separately. The first container
+raises the utilization score of its NUMA node, so the strategy ``least-allocated`` sends the second container
+elsewhere. Containers that share hugepages or memory then work across NUMA nodes. This placement follows
+KEP-6007.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ def are_separated(masks: Iterable[int]) -> bool:
 
 
 def separated_pods(snapshot: Snapshot) -> Iterator[PodKey]:
-    """Yield the separated pods that the scope ``pod`` could keep together, because one NUMA node holds them.
+    """Yield each separated pod that fits on one empty NUMA node, where the scope ``pod`` could keep it.
 
     A container that has only memory, such as a small sidecar, does not count: it runs on the shared CPUs of
     all NUMA nodes.

@@ -1,8 +1,9 @@
 """The allocation state of one Kubernetes node at one moment, by resource and set of NUMA nodes.
 
-A device is in use if the PodResources List shows it. It is also in use if numaplace has *granted* it, that
-is, returned it in an Allocate response, and no List shows it yet. However, a device is free if the kubelet is
-*offering* it, that is, names it as available in a GetPreferredAllocation call.
+A device is in use if the response to the PodResources List call (the *List*) shows it. A device that
+numaplace has returned in an Allocate response is *granted*, and is in use even before a List shows it. A
+device that the kubelet names as available in a GetPreferredAllocation call is *offered*, and always counts as
+free.
 
 Init containers are never listed (kubernetes/kubernetes#126765), so their devices are known only from grants.
 Only exclusive CPUs count, because the shared pool is not reported (kubernetes/kubernetes#102190).
@@ -30,7 +31,7 @@ NOTHING_HELD: IdsByResource = {}
 Held = tuple[ResourceName, int, int]
 """A resource, the bit mask of its NUMA nodes (0 if it has none), and an amount.
 
-The amount of a memory block is that of all its NUMA nodes together.
+For a memory block that spans several NUMA nodes, the amount is the block's total size.
 """
 
 
@@ -52,7 +53,7 @@ class Snapshot:
     The kubelet uses such a group as a whole or not at all (``calculateHints``).
     """
     reserved_in_use: frozenset[int] = frozenset()
-    """Exclusive CPUs that are not allocatable, and count in no tally.
+    """Exclusive CPUs that containers hold although they are not allocatable. ``tallies`` omits them.
 
     The kubelet may assign them if a core is partly reserved or offline.
     """
@@ -174,9 +175,9 @@ def build_snapshot(
     ``granted`` devices are in use, and the ``offered`` devices are free. A device that two pods have counts
     once.
 
-    With a ``cache``, a pod, ``allocatable`` or a resource's devices are read again only if the object has
-    changed. Invalid values raise no error. NUMA nodes that the topology lacks, and empty memory blocks, are
-    ignored.
+    With a ``cache``, an input is read again only if it has changed since the previous call. That applies to
+    each pod, to ``allocatable``, and to each resource's devices. Invalid values raise no error. NUMA nodes
+    that the topology lacks, and empty memory blocks, are ignored.
     """
     cache = ContributionCache() if cache is None else cache
     counted = tuple(pods)
@@ -189,7 +190,8 @@ def build_snapshot(
     nothing: frozenset[DeviceId] = frozenset()
     states: dict[ResourceName, ResourceState] = {}
     for resource in tables.keys() | listed.keys() | granted.keys():
-        # Usually only listed devices are in use. Their set is then not copied, so the cache recognizes it.
+        # Usually only listed devices are in use. The set of listed devices is then passed on without a copy,
+        # so that the cache recognizes the same object.
         in_use = listed.get(resource, nothing)
         if resource in granted:
             in_use |= granted[resource]

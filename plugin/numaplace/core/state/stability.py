@@ -1,9 +1,10 @@
 """Decides from elapsed time that a pod has finished admission.
 
-``core.state.admission`` needs a later pod as proof, and the last pod has none. A pod therefore also counts as
-finished when its entry in the PodResources List has been unchanged for a while. ``changing_pods`` allows
-``QUIET_SECONDS`` for that. ``may_be_admitting_until`` allows much longer, for callers whose mistake would
-harm a container that is waiting for a slow vendor plugin.
+The kubelet admits one pod at a time. So ``core.state.admission`` concludes that a pod has finished once a
+later pod is being admitted. That does not work for the most recent pod. A pod therefore also counts as
+finished when its entry in the PodResources List has been unchanged for a while. ``changing_pods`` waits
+``QUIET_SECONDS``. ``may_be_admitting_until`` waits much longer. Use the longer wait if acting too early would
+harm a container that is still waiting for a slow vendor plugin.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from numaplace.core.state.ledger import GRANT_GRACE_SECONDS
 from numaplace.core.state.list_change import ListChange
 
 QUIET_SECONDS = 1.0
-"""Longer than the admission of a container, unless a vendor's plugin is slow."""
+"""The admission of a container takes less time than this, unless a vendor's plugin is slow."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,9 +48,9 @@ class StabilityLog:
     ) -> float | None:
         """Return the time until which some pod may still be under admission, or ``None`` if no pod may be.
 
-        Only the pods for which ``may_request`` is true count; it says whether a pod may request more devices.
-        The time limit is long because a vendor plugin may respond slowly, and by then the kubelet has already
-        chosen the container's NUMA nodes.
+        ``may_request`` says whether a pod may request more devices. The pods that may not are ignored. The
+        time limit is long because a vendor plugin may respond slowly, and the kubelet has already chosen the
+        container's NUMA nodes when it calls that plugin.
         """
         now = change.taken_at_seconds
         ends = [

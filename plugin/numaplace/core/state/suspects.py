@@ -1,4 +1,6 @@
-"""Narrows down which pod received the devices of an Allocate call that no GetPreferredAllocation preceded.
+"""Narrows down which pod received the devices of an Allocate call.
+
+This is needed if the kubelet did not call GetPreferredAllocation first, so that the pod is unknown.
 
 A *grant* is the devices of one Allocate response. The first PodResources List after a grant includes the pod
 that received it, unless that pod has ended. If the List includes the pod but not the granted devices, the
@@ -6,8 +8,9 @@ pod's spec must request more devices than the List shows for the pod. Each pod t
 is a *suspect*. If there is no suspect, the devices are free.
 
 For example, a pod takes all four GPUs of a NUMA node, so the kubelet skips GetPreferredAllocation. If an init
-container has them, the pod is a suspect, and its VFs follow these GPUs. If the pod has been deleted, and all
-other pods are listed with their GPUs, no suspect is left.
+container has the GPUs, the List does not show them, so the pod is a suspect. The VFs that the pod requests
+next are then chosen near these GPUs. If the pod has been deleted, and all other pods are listed with their
+GPUs, no suspect is left.
 """
 
 from __future__ import annotations

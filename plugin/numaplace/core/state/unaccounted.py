@@ -15,10 +15,10 @@ from numaplace.core.state.pods_fingerprint import has_exclusive_resources
 
 
 def is_unaccounted(state: NodeState, specs: Specs) -> bool:
-    """Return whether the node has such a pod. ``specs`` are those of the API server.
+    """Return whether a bound pod has exclusive resources that PodResources does not list yet.
 
-    A pod whose entry in the PodResources List has been unchanged for a moment counts as complete, even if its
-    spec requests more.
+    ``specs`` has the pod specs from the API server. If a pod's entry in the PodResources List has stopped
+    changing (``core.state.stability``), the pod counts as fully listed, even if its spec requests more.
     """
     listed = state.listed
     if listed.observation is None:

@@ -4,9 +4,9 @@ They belong to init containers, which are never listed. If no later container re
 keeps it until it terminates (``devicesToReuse``).
 
 The checkpoint may be stale, because the kubelet records a release only when it next writes the file. So a
-device that has disappeared from the List counts as free, even if the checkpoint still names it. A device of
-numaplace counts as free until numaplace allocates it again. A device of another plugin counts as free until
-the checkpoint is rewritten.
+device that has disappeared from the List counts as free, even if the checkpoint still names it. If numaplace
+serves that device, the device counts as free until numaplace allocates it again. If another plugin serves it,
+it counts as free until the checkpoint is rewritten.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ class UnlistedLog:
         """Record the devices that were ``found`` in a newly written checkpoint.
 
         ``ours`` names the resources that numaplace serves. ``since`` is this log as it was when the
-        checkpoint file was opened. The checkpoint already reflects all releases in ``since``, so these are
-        forgotten for the resources of other plugins.
+        checkpoint file was opened. The new checkpoint already reflects all releases that ``since`` has
+        recorded. So the log forgets those releases, except for the resources in ``ours``.
         """
         if not found and not self._written:
             return self

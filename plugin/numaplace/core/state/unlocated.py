@@ -37,7 +37,10 @@ def without_pci_path(located: LocatedResources) -> list[ResourceName]:
 
 
 def _gpus_and_nics(located: LocatedResources) -> Iterator[tuple[ResourceName, Located]]:
-    """Yield the resources of GPUs and NICs, except those whose ids stand for no particular device."""
+    """Yield the resources of GPUs and NICs, except those whose ids stand for no particular device.
+
+    For example, each id of the RDMA shared device plugin gives access to all NICs of its resource.
+    """
     for name, resource in sorted(located.items()):
         if (
             resource.ports

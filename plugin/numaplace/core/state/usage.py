@@ -51,7 +51,10 @@ class DeviceState:
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """The groups of one resource. Sums are cached, because a decision reads the same masks many times."""
+    """The allocatable and allocated amounts of one resource, grouped by NUMA mask.
+
+    The sum for a mask is cached, because a placement decision reads the same masks many times.
+    """
 
     groups: tuple[Group, ...] = ()
     _amounts: dict[int, tuple[int, int]] = field(default_factory=dict, compare=False, repr=False)
@@ -81,7 +84,8 @@ def tally_of(capacity: Mapping[int, int], used: Mapping[int, int]) -> Tally:
     masks = sorted({*capacity, *used})
     amounts = {mask: (capacity.get(mask, 0), used.get(mask, 0)) for mask in masks if mask}
     groups = tuple([(mask, has, in_use) for mask, (has, in_use) in amounts.items()])
-    # Groups rarely share a NUMA node. If none do, the sum for each group's mask is already known.
+    # Groups rarely share a NUMA node. If no two groups do, the sum for a group's mask is just that group's
+    # amounts, so the cache can be filled now.
     return Tally(groups, amounts if sum(masks) == union_of(masks) else {})
 
 

@@ -1,8 +1,9 @@
-"""The node as every report sees it: all allocations and the effective policy in one immutable value.
+"""An immutable view of the node's allocations and alignment policy, from which all reports are built.
 
 The kubelet's PodResources API does not show the CPUs and memory that numaplace assigns through NRI.
-``NodeView.with_nri`` is the only place that joins the two; ``with_claims`` adds DRA devices. Admission does
-not use the view: it reads the incremental snapshot of ``NodeState``.
+``NodeView.with_nri`` is the only place that adds those assignments to the kubelet's data. ``with_claims``
+adds DRA devices. The code that handles the kubelet's calls does not use the view. It reads the incremental
+snapshot of ``NodeState``.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ Devices = Mapping[ResourceName, Mapping[DeviceId, Device]]
 class AlignmentPolicy:
     """The policy that admits pods: the kubelet's Topology Manager policy or, with NRI, ``placement.policy``.
 
-    ``scoring`` has the kubelet's own strategy and weights (from 1.38), if it has a strategy.
+    ``scoring`` has the kubelet's own NUMA allocation strategy and weights. It is ``None`` unless the kubelet
+    is configured with a strategy, which is possible from 1.38.
     """
 
     name: PolicyName

@@ -1,8 +1,9 @@
 """The resources of each NUMA node, as NodeResourceTopology zones report them to a scheduler.
 
-A scheduler requires one zone to satisfy a container's whole request. Devices count in their own zone, as do
-CPUs and memory under a static manager. Without one, CPUs or memory may come from any NUMA node, so each zone
-reports the whole machine's amount. A smaller amount would keep pods off nodes that can run them.
+A scheduler requires one zone to satisfy a container's whole request. A device counts in the zone of its NUMA
+node. So do CPUs and memory, if the CPU or memory manager has the static policy. Without that policy, a
+container may use the CPUs or memory of any NUMA node, so each zone reports the whole machine's amount. A
+smaller amount would keep pods off nodes that can run them.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Chooses the device topology to withhold, so that a stock Topology Manager follows the strategy.
+"""Makes an unmodified kubelet pick the NUMA node that the strategy, such as ``least-allocated``, prefers.
 
 To *withhold* a NUMA node is to publish its free devices without topology. The kubelet then has no hint for
 that NUMA node, and picks another. Leading the kubelet in this way is called *steering*. A *withheld set*
-names such NUMA nodes for each resource. The *marker* is a placeholder device that a pod without real devices
-requests in order to be steered in the same way.
+names the withheld NUMA nodes for each resource. The *marker* is a placeholder device. A pod that needs no
+real devices can request the marker, so that the pod can be steered too.
 
 The module ``turn`` plans for a known pod. The *binding gate*, an admission webhook, announces that pod to the
 daemon before the pod is bound. The pod's *turn* lasts from then until the kubelet has admitted it. Without

@@ -1,7 +1,7 @@
 """Determines whether a pod needs NUMA-aligned resources, and whether the kubelet has allocated them all.
 
-"Listed" means shown by PodResources' List. The *marker* is the placeholder device that makes a pod without
-real devices steerable (``core.steering``).
+The *marker* is a placeholder device. A pod without real devices requests it, so that numaplace can influence
+which NUMA node the pod gets (``core.steering``).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def is_aligned(pod: Pod, node: KubeletModel, snapshot: Snapshot) -> bool:
 
 
 def is_admitted(pod: Pod, node: KubeletModel, snapshot: Snapshot) -> bool:
-    """Return whether the pod is listed with all resources that its app containers and sidecars request."""
+    """Return whether PodResources shows all resources that the pod's app containers and sidecars request."""
     listed = [use for use in snapshot.pods if use.key == pod.key]
     long_running = (one for one in pod.in_order if one.kind is not ContainerKind.INIT)
     held = Counter(next((request.total for request in seen_requests(listed)), {}))
@@ -40,12 +40,15 @@ def holders(snapshot: Snapshot | None) -> frozenset[PodKey]:
 
 
 def split_pod(node: KubeletModel, snapshot: Snapshot) -> PodKey | None:
-    """Return a pod with a container on several NUMA nodes, if the node's policy forbids that."""
+    """Return a pod that violates ``single-numa-node``, because a container is on several NUMA nodes.
+
+    The result is ``None`` if there is no such pod, or if the node has another policy.
+    """
     if node.policy is not PolicyName.SINGLE_NUMA_NODE:
         return None
     for pod in snapshot.pods:
         for container in pod.containers:
-            # List has a block for each NUMA node of a device.
+            # PodResources lists a device once for each of its NUMA nodes.
             devices: defaultdict[tuple[ResourceName, DeviceId], int] = defaultdict(int)
             for block in container.devices:
                 for id_ in block.ids:

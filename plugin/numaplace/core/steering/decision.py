@@ -1,4 +1,8 @@
-"""Steering decisions and their reasons. ``text`` renders them, and ``core.steering`` defines the terms."""
+"""Steering decisions and their reasons. The module ``text`` renders them.
+
+To *steer* is to publish some free devices without topology (to *withhold* it), so that the kubelet picks
+another NUMA node. ``core.steering`` defines the other terms.
+"""
 
 from __future__ import annotations
 
@@ -90,8 +94,8 @@ class RequestForecast:
     """The predicted admissions of one request.
 
     ``stock`` is the result without steering, ``wanted`` the result that the strategy prefers, and ``steered``
-    the result with this decision. If the first two differ, ``scores`` has the KEP-6007 scores of their NUMA
-    masks.
+    the result with this decision. If ``stock`` and ``wanted`` have different NUMA masks, ``scores`` has the
+    KEP-6007 score of each mask.
     """
 
     request: Request
@@ -132,7 +136,7 @@ class SteeringDecision:
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """A decision, and the most likely state at the next admission, if it is known."""
+    """A decision, and the likeliest state of the kubelet's managers at the next admission, if known."""
 
     decision: SteeringDecision
     state: ManagersState | None = None

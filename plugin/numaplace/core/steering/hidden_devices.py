@@ -2,8 +2,9 @@
 
 To *withhold* a NUMA node is to hide its free devices in this way (``core.steering``). The kubelet computes a
 container's hints, selects the available devices, and then calls the plugin. A new device list may arrive
-between these steps. The container's NUMA nodes may then have been chosen under an earlier list than the one
-that the available devices come from.
+between these steps. The kubelet has then chosen the container's NUMA nodes from the old list, but offers the
+available devices from the new list. The record of recently hidden devices lets the plugin infer which NUMA
+nodes were chosen.
 """
 
 from __future__ import annotations

@@ -1,11 +1,13 @@
-"""Finds an init container that decides the NUMA node of its pod, and that steering cannot reach.
+"""Finds an init container that decides the NUMA node of its pod, and that cannot be steered.
 
 *Steering* influences the kubelet's choice of NUMA nodes through the topology of numaplace's devices
 (``core.steering``). Under the scope ``container``, the Topology Manager places each init container
-separately. A later container must then be where it can reuse the init container's exclusive CPUs and devices
-(``generateCPUTopologyHints``, ``generateDeviceTopologyHints``). Ordinary init containers are not given the
-marker, the placeholder device that makes a container steerable. So the kubelet puts an init container on the
-lowest NUMA node with room, and the later container follows.
+separately. A later container reuses the init container's exclusive CPUs and devices, so it must be on the
+same NUMA node (``generateCPUTopologyHints``, ``generateDeviceTopologyHints``).
+
+A container without real devices can be steered only if it requests the *marker*, a placeholder device.
+Ordinary init containers are not given the marker. So the kubelet puts an init container without real devices
+on the lowest-numbered NUMA node that has room, and the later container follows.
 """
 
 from __future__ import annotations

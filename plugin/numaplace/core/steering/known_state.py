@@ -1,8 +1,8 @@
-"""The state of the kubelet's managers as far as numaplace can know it, for the daemon and the simulator.
+"""Reconstructs the state of the kubelet's device, CPU and memory managers, for the daemon and simulator.
 
 PodResources' List omits init containers, although they may keep CPUs, memory and devices. The pods' specs
-give the least and the most that they may hold (``core.prediction.unseen``). The kubelet's checkpoint names
-their devices (``core.state.unlisted_devices``).
+give a lower and an upper bound on the amounts that init containers hold (``core.prediction.unseen``). The
+kubelet's checkpoint names the init containers' devices (``core.state.unlisted_devices``).
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def known_state(
 def unlisted_in(snapshot: Snapshot, unlisted: IdsByResource) -> StateUnknown | None:
     """Return why the state is unknown, if the kubelet may hold devices that it does not list.
 
-    Their container may have CPUs and memory, too.
+    The unlisted container that holds these devices may also hold CPUs and memory.
     """
     for resource, ids in sorted(unlisted.items()):
         if ids and resource in snapshot.device_states:

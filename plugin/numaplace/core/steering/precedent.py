@@ -1,8 +1,10 @@
-"""Denies a pod whose admission numaplace cannot predict, if the kubelet has just rejected an equal pod.
+"""Denies a pod's binding if the kubelet has just rejected a pod with the same requests.
 
-PodResources never shows whether an init container has kept a CPU (``core.prediction.unseen``), and that
-doubt lasts as long as the init container's pod runs. Under the scope ``container``, such a CPU can decide the
-next pod's admission.
+This applies only to pods whose admission numaplace cannot predict.
+
+PodResources never shows whether an init container has kept a CPU (``core.prediction.unseen``). So the number
+of free CPUs is uncertain for as long as the init container's pod runs. Under the scope ``container``, such a
+CPU can decide the next pod's admission.
 
 For example, seven pods run on a NUMA node with 31 CPUs. Each has an app container with four CPUs, and an init
 container with one CPU. So between zero and three CPUs are free there. If a CPU is free, the eighth pod's init
@@ -11,9 +13,9 @@ containers go to the next NUMA node. The binding gate, the webhook that allows o
 to allow such a pod. But a Deployment replaces a rejected pod at once, so the gate would allow several pods
 each second, and all would fail.
 
-A *precedent* is a pod that was allowed in such doubt, and that the kubelet has rejected. The kubelet gives
-equal pods the same result in the same state, so further pods with the same requests (``same_shape``) are
-denied.
+A *precedent* is a pod that the gate allowed because the outcome was uncertain, and that the kubelet then
+rejected. The kubelet gives equal pods the same result in the same state, so further pods with the same
+requests (``same_shape``) are denied.
 """
 
 from __future__ import annotations
@@ -49,11 +51,13 @@ class Precedent:
     def cause_for(self, pod: Pod, turn: Turn, state: ManagersState, *, now_seconds: float) -> str:
         """Return why the kubelet would reject this pod too, or an empty string if the pod may fit.
 
-        ``turn`` is the pod's plan for ``state`` (``core.steering.turn``). The model of the kubelet may
-        predict a rejection even on the assumption that init containers hold as little as possible. The
-        precedent has confirmed that prediction, so the pod is denied even if other pods have come or gone
-        since. In all other cases, the precedent applies only while the state is unchanged. After a change,
-        one further pod is allowed, to find out whether it fits.
+        ``turn`` is the pod's plan for ``state`` (``core.steering.turn``). If the plan's prediction is
+        uncertain, and the pod has the precedent's requests, there are two cases:
+
+        - The plan predicts a rejection, even if init containers hold as little as possible. The precedent has
+          confirmed that prediction, so the pod is denied even if other pods have come or gone since.
+        - Otherwise the pod is denied only while the state is unchanged. After a change, one further pod is
+          allowed, to find out whether it fits.
         """
         if turn.is_certain or now_seconds >= self.until_seconds or not same_shape(pod, self.pod):
             return ""

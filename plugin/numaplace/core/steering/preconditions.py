@@ -1,4 +1,4 @@
-"""Conditions that rule out steering before any search, with or without the binding gate.
+"""Conditions that rule out steering from the start, with or without the binding gate.
 
 *Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
 strategy prefers (``core.steering``). The *binding gate* is the webhook that announces each pod before it is
@@ -37,8 +37,9 @@ def shares_refusal(
     """Refuse to steer a pod that requests shares of a card, if a vendor's plugin chooses those shares.
 
     A share is one of several devices that stand for the same card, such as a time slice of a GPU. NUMA scores
-    do not show a card's load, so steering could move the pod to a busier card. That holds even if the shares
-    are not steerable themselves, because steering another resource of the pod moves them too.
+    do not show a card's load, so steering could move the pod to a busier card. The risk exists even if
+    numaplace does not steer the shares themselves. If it steers another resource of the pod to a NUMA node,
+    the pod's shares come from that NUMA node too.
     """
     own = (node.steerable - settings.vendor_chooses) | settings.numaplace_chooses
     shared = node.shared.intersection(requested) - own

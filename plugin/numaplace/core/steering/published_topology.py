@@ -27,7 +27,7 @@ HiddenNodes = Mapping[DeviceId, tuple[int, ...]]
 SPARE_COMBINATIONS = 25_000
 """The number of hint combinations that the marker may add.
 
-The kubelet merges that many in about the time that the rest of an admission takes.
+Merging this many combinations takes the kubelet about as long as all other work of an admission.
 """
 
 
@@ -56,7 +56,8 @@ def published_devices(
 def marker_nodes(withheld: int, topology: NumaTopology) -> tuple[int, ...]:
     """Return the NUMA nodes with which every marker is published, whether it is allocated or free.
 
-    Markers have no topology while nothing is withheld. Otherwise they are on all other NUMA nodes.
+    Markers have no topology while nothing is withheld. Otherwise they are on all NUMA nodes that are not
+    withheld.
     """
     return nodes_of(topology.mask & ~withheld) if withheld else ()
 
@@ -66,7 +67,8 @@ def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, 
 
     Unless its policy is ``single-numa-node``, the kubelet visits every combination of all resources' hints
     (``HintMerger.Merge``). The marker has a hint for each subset of its NUMA nodes. Before Kubernetes 1.36,
-    it has a hint for each subset of the machine's NUMA nodes that includes any NUMA node of the marker.
+    the marker has more hints: every set of the machine's NUMA nodes gives a hint, if the set includes at
+    least one NUMA node of the marker.
 
     The result is ``withheld`` if that leaves few enough hints. Otherwise all NUMA nodes except ``wanted`` are
     withheld. That is the last resort, because an unexpected pod would then have no other NUMA node to go to.
@@ -95,7 +97,11 @@ def with_marker(hints: ProvidersHints, withheld: Withheld, topology: NumaTopolog
 
 
 def is_mixed(available: Ids, must_include: Collection[DeviceId], *, hidden: HiddenNodes) -> bool:
-    """Return whether some available devices are hidden while others, beyond ``must_include``, are not."""
+    """Return whether the available devices include both devices without topology and devices with it.
+
+    ``hidden`` names the devices without topology. Devices with topology do not count if they are in
+    ``must_include``.
+    """
     return not available.isdisjoint(hidden) and not available.difference(hidden).issubset(must_include)
 
 
@@ -110,10 +116,10 @@ def considered_by_kubelet(
     """Return the available devices on the NUMA nodes that the Topology Manager has probably chosen.
 
     A device list that withholds the chosen NUMA node may arrive before the kubelet picks devices. The kubelet
-    then finds too few there and offers all free ones (``devicesToAllocate``), although CPUs and memory still
-    come from that NUMA node. ``nodes`` is the mask of the newly withheld NUMA nodes, and ``hidden`` has the
-    true NUMA nodes of the devices without topology. If too few devices are on ``nodes``, all available
-    devices are returned.
+    then finds too few devices on that NUMA node, and offers all free devices (``devicesToAllocate``). The
+    container's CPUs and memory still come from the chosen NUMA node. ``nodes`` is the mask of the newly
+    withheld NUMA nodes, and ``hidden`` has the true NUMA nodes of the devices without topology. If too few
+    devices are on ``nodes``, all available devices are returned.
     """
     required = frozenset(must_include)
     chosen = frozenset(id_ for id_ in available if id_ in required or nodes & mask_of(hidden.get(id_, ())))
@@ -139,9 +145,9 @@ def is_reported(resource: ResourceName, devices: Iterable[Device], allocatable: 
 def first_step(now: Withheld, following: Withheld) -> Withheld:
     """Return the intermediate set that withholds only the NUMA nodes that both sets withhold.
 
-    The device lists of several resources do not reach the kubelet at the same moment. If the intermediate set
-    is delivered before the ``following`` one is sent, the kubelet never sees a mix of old and new lists that
-    leaves two resources of a pod without a common NUMA node.
+    The device lists of several resources do not reach the kubelet at the same moment. A mix of old and new
+    lists could leave two resources of a pod without a common NUMA node. To prevent that, deliver the
+    intermediate set first, and only then send the ``following`` set.
     """
     common = {resource: mask & following.get(resource, 0) for resource, mask in sorted(now.items())}
     return {resource: mask for resource, mask in common.items() if mask}

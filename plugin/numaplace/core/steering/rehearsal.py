@@ -1,4 +1,4 @@
-"""Predicts a pod's admission with steering, on any state of the node, without publishing anything.
+"""A dry run of steering: predicts a pod's admission in a real or hypothetical state of the node.
 
 *Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
 strategy prefers (``core.steering``).
@@ -25,7 +25,7 @@ from numaplace.core.steering.turn import plan_turn
 
 @dataclass(frozen=True, slots=True)
 class Rehearsal:
-    """The arguments with which ``plan_turn`` would plan the next pod."""
+    """The arguments with which ``core.steering.turn.plan_turn`` would plan the next pod's admission."""
 
     node: KubeletModel
     state: ManagersState
@@ -34,17 +34,19 @@ class Rehearsal:
     should_stop: Callable[[], bool] = lambda: False
 
     def predict_after(self, pod: Pod, taken: Iterable[Unseen]) -> PodPrediction | None:
+        """Predict the pod's admission after other pods have received the amounts in ``taken``."""
         return self._predict(pod, with_unseen(self.node, self.state, taken))
 
     def predict_alone(self, pod: Pod, empty: Snapshot) -> PodPrediction | None:
+        """Predict the pod's admission on ``empty``, a snapshot of the node without any pods."""
         return self._predict(pod, known_state(self.node, empty, specs=NO_SPECS, unlisted={}))
 
     def _predict(self, pod: Pod, state: ManagersState | StateUnknown) -> PodPrediction | None:
         plan = partial(plan_turn, self.node, pod=pod, settings=self.settings, should_stop=self.should_stop)
         turn = plan(state, off=self.off)
         if turn.prediction is None and isinstance(state, ManagersState) and state.unseen:
-            # The result depends on what other pods' init containers hold, so the pod would not be steered.
-            # Predict it again with only the resources that they are certain to hold, as is done for a
-            # rejection.
+            # The result depends on how much other pods' init containers still hold, so the pod would not be
+            # steered. Predict again without steering, and count only the resources that those init containers
+            # are certain to hold. ``plan_turn`` predicts a rejection in the same way.
             turn = plan(replace(state, unseen=()), off=Refusal(Reason.UNSEEN))
         return turn.prediction

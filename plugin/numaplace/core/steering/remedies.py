@@ -1,8 +1,8 @@
-"""Says for each reason of not steering whether an operator has to act, and how.
+"""Maps each reason why pods are not steered to the action that an operator should take, if any.
 
 ``doctor`` warns of exactly the reasons that have a remedy here, and the commands ``nodes`` and ``assess``
 report the same reasons. A reason can hold for the whole node, or for a single pod that the binding gate has
-announced. Some reasons have a remedy for each case.
+announced. Some reasons have one remedy for the node and another for the pod.
 
 *Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
 strategy prefers (``core.steering``). The *binding gate* is the webhook for pods' bindings. A pod's *turn*
@@ -53,7 +53,7 @@ REMEDIES: Mapping[Reason, Remedy] = {
     Reason.ONE_NODE: NO_ACTION,
     Reason.NOTHING_TO_GAIN: NO_ACTION,
     Reason.GATE: NO_ACTION,
-    # The present allocations leave no safe way to the preferred NUMA node.
+    # With the present allocations, pods cannot be steered safely to the preferred NUMA node.
     Reason.CONFLICT: NO_ACTION,
     Reason.UNSAFE: NO_ACTION,
     Reason.HEADROOM: NO_ACTION,
@@ -119,7 +119,10 @@ REMEDIES: Mapping[Reason, Remedy] = {
 
 
 def remedy_of(code: str) -> Remedy:
-    """Return the remedy for a code in a daemon's response. A later release may have further codes."""
+    """Return the remedy for a reason's code in a daemon's response.
+
+    A daemon of a later release may send an unknown code, for which the result is ``NO_ACTION``.
+    """
     return next((remedy for reason, remedy in REMEDIES.items() if reason == code), NO_ACTION)
 
 

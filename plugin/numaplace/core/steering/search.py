@@ -1,14 +1,16 @@
 """Searches for a withheld set under which the kubelet puts each request where the strategy prefers.
 
 A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
-The search starts with an empty set. As long as the kubelet would put a request on other NUMA nodes than the
-strategy prefers, the search withholds one of those NUMA nodes for one of the request's resources. It never
-withholds a NUMA node on which another request needs that resource. Each step adds one (resource, NUMA node)
-pair, which bounds the work. If no pair can be added, no set exists.
+The search starts with an empty set. It then looks for a request that the kubelet would put on the wrong NUMA
+nodes, that is, not where the strategy prefers. It withholds one of the wrong NUMA nodes for one of that
+request's resources, and repeats. The search never withholds a NUMA node on which another request needs that
+resource. Each step adds one (resource, NUMA node) pair, which bounds the work. If no pair can be added, no
+set exists.
 
-The search misses no smaller set, because the kubelet picks the first mask that all resources prefer, and
-withholding only removes masks. However, withholding can turn a mask with more NUMA nodes into a preferred
-mask. If that harms a request, the search tries withholding every pair that no request needs, and then gives
+This greedy search misses no smaller set. The kubelet picks the first NUMA mask that all resources prefer, and
+withholding only removes masks, so each wrong mask that the kubelet picks has to be removed. However,
+withholding can turn a mask with more NUMA nodes into a preferred mask. If that harms a request, the search
+makes one more attempt, in which it withholds every pair that no request needs. If that fails too, it gives
 up.
 
 Finally, the search removes the pairs that are not needed, so that no subset of the result would work.
@@ -89,8 +91,8 @@ class Search:
             )
             for unit in units
         }
-        # The marker (the placeholder device, see ``core.steering``) comes last: it adds hints, which the
-        # kubelet combines with all others.
+        # The marker (the placeholder device, see ``core.steering``) comes last. Withholding it adds hints,
+        # and the kubelet must combine each of them with the hints of all other resources.
         self._resources = sorted(set().union(*self._steered.values()), key=lambda one: (one == MARKER, one))
         self._wanted = {unit: forecast.wanted(unit) for unit in units}
         self._needed_nodes = dict.fromkeys(self._resources, 0)
@@ -196,7 +198,11 @@ class Search:
         return None
 
     def _without_unneeded_pairs(self, withheld: dict[ResourceName, int]) -> dict[ResourceName, int]:
-        """Remove the pairs that are not needed, highest NUMA node first: the kubelet prefers low ones."""
+        """Remove the pairs that are not needed.
+
+        Pairs with high NUMA node ids are tried first. The kubelet prefers low ids, so the pairs with low ids
+        are more likely to be needed.
+        """
         pairs = sorted(_pairs(withheld), key=lambda pair: (self._is_preferred(pair), -pair[1], pair[0]))
         for resource, bit in pairs:
             less = {**withheld, resource: withheld[resource] & ~bit}
@@ -235,7 +241,8 @@ class Search:
     def _conflict(self, unit: Request, taken: int) -> Refusal:
         """Explain why the request cannot be kept off the NUMA nodes ``taken``.
 
-        Either an admission in progress needs them, or the strategy prefers them for another request.
+        Either an admission in progress needs these NUMA nodes, or the strategy prefers them for another
+        request.
         """
         steered = self._steered[unit]
         if any(taken & self._kept.get(resource, 0) & ~self._needed_nodes[resource] for resource in steered):

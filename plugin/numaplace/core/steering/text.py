@@ -35,7 +35,7 @@ def decision_lines(decision: SteeringDecision) -> Iterator[str]:
 
 
 def request_text(request: Request) -> str:
-    """Return ``cpu: 8, memory: 32Gi, nvidia.com/gpu: 1``, containers joined with `` + ``."""
+    """Return a text such as ``{cpu: 8, nvidia.com/gpu: 1} + {cpu: 2}``, with braces for each container."""
     return " + ".join(
         "{" + ", ".join(f"{name}: {quantity_text(name, amount)}" for name, amount in container) + "}"
         for container in request.containers
@@ -153,9 +153,9 @@ _IN_A_TURN: Mapping[Reason, str] = {
     Reason.STATE_UNKNOWN: "the node's state is not known",
     Reason.HELD_OFF: "a pod was rejected while topology was withheld",
 }
-"""The clauses for a pod that the binding gate has announced.
+"""The texts that replace those of ``_REASONS`` for a pod that the binding gate has announced.
 
-The pod's owner reads them, so they name no other pod.
+The pod's owner reads these texts, so they must not name any other pod.
 """
 
 

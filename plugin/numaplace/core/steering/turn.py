@@ -6,9 +6,9 @@ node.
 
 Planning admits the pod in a model of the kubelet. At each decision of the Topology Manager, ``Search`` finds
 the NUMA nodes to withhold for that request. The plan is used only under two conditions. The whole pod must be
-no worse off than with true topology. And the pod must fit as planned, whatever the init containers of other
-pods still hold. A rejection is predicted only if it would also happen when those init containers hold
-nothing.
+no worse off than with true topology. And the pod must fit as planned even if the init containers of other
+pods still hold resources, which PodResources does not show. A rejection is predicted only if it would also
+happen when those init containers hold nothing.
 
 In this module, ``stock`` is the result of the unsteered kubelet, and ``wanted`` the result that the strategy
 prefers.
@@ -201,7 +201,7 @@ class _Planning:
         if not aligns or self._holds_at_worst(stock):
             return Turn(stock, steps, refusal, after=state_after(node, state, alone, pod, stock))
         if stock.admitted:
-            # Depending on what init containers hold, the kubelet may choose other NUMA nodes.
+            # Depending on how much other pods' init containers hold, the kubelet may choose other NUMA nodes.
             unsure = refusal.reason is Reason.NOTHING_TO_GAIN
             return Turn(refusal=Refusal(Reason.UNSEEN, mask=Turn(stock).mask) if unsure else refusal)
         # The earlier containers may be placed elsewhere, and leave room for the rejected container. So the
@@ -268,7 +268,7 @@ def _harm(steered: PodPrediction, stock: PodPrediction) -> Harm | None:
     """Return how the steered pod may be worse off than without steering, or ``None`` if it is not.
 
     Any container without a preferred hint counts as harm, because a container that is spread over NUMA nodes
-    may take the room of a later container.
+    may take resources that a later container needs.
     """
     if not steered.admitted:
         return Harm.REFUSED
@@ -342,8 +342,9 @@ class _SteeredAdmission:
         if wanted.admitted and not wanted.preferred and wanted != forecast.outcome(unit, NOTHING_WITHHELD):
             return Refusal(Reason.UNSAFE, request=unit, harm=Harm.NOT_PREFERRED)
         if width(wanted.mask or 0) > 1:
-            # A marker with topology prefers a single NUMA node, and the kubelet needs all resources to agree.
-            # So the marker cannot steer a request that needs several NUMA nodes.
+            # The preferred hints of a marker each have a single NUMA node, and a merged hint is preferred
+            # only if all resources prefer the same mask. So the marker cannot steer a request that needs
+            # several NUMA nodes.
             node = replace(node, steerable=node.steerable - {MARKER})
         headroom = self._planning.settings.headroom
         return Search(node, [unit], forecast=forecast, others=(), kept={}, headroom=headroom).run(
@@ -371,8 +372,8 @@ class _SteeredAdmission:
 class _UnitOutcomes:
     """The ``Outcomes`` of one decision of the Topology Manager.
 
-    They are computed from the model's hints, which account for the resources that init containers leave for
-    later containers to reuse.
+    The outcomes are computed from the model's hints. Those hints take into account that later containers
+    reuse the resources of init containers.
     """
 
     state: ManagersState
@@ -393,7 +394,8 @@ class _UnitOutcomes:
 def _rivals(stock: PolicyResult, wanted: PolicyResult, node: KubeletModel) -> int:
     """Return the NUMA nodes that the kubelet would pick before the wanted one.
 
-    The result is 0 unless the kubelet simply picks the single NUMA node with the lowest id.
+    These NUMA nodes are known only in the simple case, in which the request needs one NUMA node and the
+    kubelet picks the lowest id. In any other case, the result is 0.
     """
     mask = wanted.hint.mask or 0
     if width(mask) != 1 or node.options.prefer_closest:

@@ -7,11 +7,12 @@ these rules that separates the two hints decides:
 
 1. an empty mask never wins;
 2. preferred beats non-preferred;
-3. of two non-preferred hints of different width, the width nearer to the best non-preferred affinity count
-   (the widest of the providers' narrowest offers) wins, and a width up to that count beats one above it;
+3. of two non-preferred hints of different width, a hint that is no wider than the best non-preferred affinity
+   count beats a hint that is wider; if both are on the same side of that count, the nearer width wins;
 4. of two hints with the same mask the current one stays;
-5. the narrower mask wins; with ``prefer-closest-numa-nodes``, of equally wide ones the closer one;
-6. structurally equal, both scored, scores differ: the strategy decides;
+5. the narrower mask wins; if both are equally wide and ``prefer-closest-numa-nodes`` is set, the mask whose
+   NUMA nodes are closer to each other wins;
+6. if both hints have a score and the scores differ, the strategy decides;
 7. otherwise the lower node ids win.
 
 Rules 1 to 5 and 7 alone are a total order, so the best hint under them does not depend on the order in which

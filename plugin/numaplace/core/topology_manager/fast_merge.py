@@ -1,16 +1,19 @@
 """Merges hints with the same result as the kubelet, but without trying every combination of them.
 
-The kubelet's merge, called the *plain merge* here, takes every *combination* of one hint per resource, and
-keeps the best one so far (the *fold*). The number of combinations is the product of the resources' numbers of
-hints. This module gets the three parts of the result in other ways, with the tables of ``terms``:
+The kubelet's merge, called the *plain merge* here, takes every *combination* of one hint per resource, one
+after another. It keeps the best merged hint so far, and this loop is called the *fold*. The number of
+combinations is the product of the resources' numbers of hints. This module gets the three parts of the result
+in other ways, with the tables of ``terms``:
 
-- The *candidates* are one hint per merged mask. Going from the last resource to the first, a table lists the
-  masks that the resources so far can merge to, each with the score sums of its first combination. The
-  preferred candidates are found separately, by looking up equal affinities.
+- The *candidates* are one hint per merged mask. They come from a table that is extended by one resource at a
+  time, from the last resource to the first. The table lists each mask that those resources can merge to. For
+  each mask, it keeps the score sums of the first combination that gives the mask. The preferred candidates
+  are found separately, by looking up equal affinities.
 - The *structural pick* is the best hint if scores are ignored. Rules 1 to 5 and 7 of ``compare`` are a total
   order, so it is simply the best candidate.
 - The *scored pick* is the best hint under the strategy. It is one of the combinations that tie with the
-  structural pick before scores count. ``walk`` follows the fold only into branches that change its pick.
+  structural pick before scores count. ``walk`` replays the fold, but skips the combinations that cannot
+  replace the best hint so far.
 
 The whole result equals that of the plain merge, unless one of the ``Limits`` is exceeded:
 
@@ -24,9 +27,9 @@ The whole result equals that of the plain merge, unless one of the ``Limits`` is
   merge to equally good masks again and again.
 
 Users reach neither limit in practice. Reaching the first limit takes more than 10 NUMA nodes, which the
-kubelet advises against. The kubelet itself then has at least as many combinations to try as there are pairs.
-Reaching the second limit takes a provider that scores only some of its hints, which no manager of the kubelet
-does.
+kubelet advises against. On such a machine, the kubelet itself has to try at least as many combinations as the
+table needs intersections. Reaching the second limit takes a provider that scores only some of its hints,
+which no manager of the kubelet does.
 """
 
 from __future__ import annotations

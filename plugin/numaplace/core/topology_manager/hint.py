@@ -9,12 +9,14 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Hint:
-    """A NUMA affinity, whether it is as narrow as the hardware allows, and how full its nodes are.
+    """A set of NUMA nodes that can satisfy a request, and a score for how full these NUMA nodes are.
 
     Follows kubelet ``TopologyHint`` with the ``Score`` field of KEP-6007.
 
     ``mask`` is a NUMA affinity mask; ``None`` means any NUMA node (no affinity), 0 means that no node fits.
-    ``score`` is a utilization in percent, 1 to 100; 0 means "no signal", not "empty".
+    ``preferred`` is true if the mask has as few NUMA nodes as the hardware allows. ``score`` is a utilization
+    in percent, from 1 to 100. A score of 0 means that the hint has no score, not that its NUMA nodes are
+    empty.
     """
 
     mask: int | None
@@ -32,8 +34,8 @@ NO_NODE = Hint(None, preferred=False)
 class LazyHints(Sequence[Hint]):
     """A resource's hints. Most merges read only the preferred ones, so the full list is built on first use.
 
-    8 NUMA nodes have 255 masks, of which usually 8 are preferred. ``build`` may run after the manager has
-    allocated, so it must not read mutable state.
+    8 NUMA nodes have 255 masks, of which usually 8 are preferred. ``build`` returns the full list. It may be
+    called after the hint provider has made further allocations, so it must not read mutable state.
     """
 
     def __init__(self, preferred: Iterable[Hint], build: Callable[[], Iterable[Hint]]) -> None:

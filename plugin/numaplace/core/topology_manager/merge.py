@@ -1,8 +1,8 @@
 """Combinations of the providers' hints, one hint per resource. Follows kubelet ``policy.go``.
 
 The kubelet iterates over a provider's resources in Go's random map order. Here they are sorted by name, so
-that equal hints always merge to equal results. The order matters only where the comparison keeps the first of
-several hints with the same mask.
+that equal hints always merge to equal results. The order matters only if several merged hints have the same
+mask, because the comparison keeps the first of them.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ class Merged:
 def filter_providers_hints(providers_hints: ProvidersHints) -> tuple[ResourceHints, ...]:
     """Flatten the providers' hints to one entry per resource (``filterProvidersHints``).
 
-    A provider without resources has no preference, and neither has a resource whose hints are ``None``. Each
-    gets a preferred hint for any NUMA node. A resource with an empty list of hints cannot be allocated. It
-    gets a hint for any NUMA node that is not preferred.
+    A provider without resources has no preference. The same is true of a resource whose hints are ``None``.
+    Both get a preferred hint for any NUMA node. A resource with an empty list of hints cannot be allocated.
+    It gets a hint for any NUMA node that is not preferred.
     """
     flat: list[ResourceHints] = []
     for provider in providers_hints:
@@ -59,7 +59,8 @@ def filter_providers_hints(providers_hints: ProvidersHints) -> tuple[ResourceHin
 def max_of_min_affinity_counts(filtered: Sequence[ResourceHints]) -> int:
     """Return the number of NUMA nodes that the most demanding resource needs (``maxOfMinAffinityCounts``).
 
-    That is the largest width among the resources' narrowest hints, or 0 if no hint has a mask.
+    Each resource needs as many NUMA nodes as its narrowest hint has. The result is the largest of these
+    numbers, or 0 if no hint has a mask.
     """
     narrowest = (
         min((hint.mask.bit_count() for hint in entry.hints if hint.mask is not None), default=0)

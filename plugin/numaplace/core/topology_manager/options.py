@@ -27,7 +27,7 @@ DEFAULT_MAX_ALLOWABLE_NUMA_NODES = 8
 V1_38 = 38
 """The minor version that added KEP-6007's options, and changed the CPU and memory managers."""
 
-# What Go's strconv.ParseBool and strconv.Atoi take.
+# The strings that Go's strconv.ParseBool and strconv.Atoi accept.
 BOOLEANS = {
     **dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True),
     **dict.fromkeys(("0", "f", "F", "FALSE", "false", "False"), False),
@@ -145,8 +145,8 @@ def parse_options(
     ``TopologyManagerPolicyBetaOptions``, with the kubelet's defaults. Stable options need no gate. ``minor``
     is the kubelet's minor version. If it is not 0, the options of that version are used instead of ``known``.
 
-    Raises ``OptionError`` for the first option, by name, that is unknown, whose gate is off, or whose value
-    is invalid.
+    Raises ``OptionError`` if an option is unknown, if its gate is off, or if its value is invalid. The
+    options are checked in the order of their names.
     """
     parsed = PolicyOptions()
     if minor >= V1_38:

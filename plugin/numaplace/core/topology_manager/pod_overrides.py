@@ -28,7 +28,7 @@ _APPLY: Mapping[PodOverride, Callable[[PolicyOptions, str], PolicyOptions]] = {
 def for_pod(
     options: PolicyOptions, annotations: Mapping[str, str], allowed: Collection[PodOverride]
 ) -> Overridden:
-    """Return the node's options as the pod's annotations change them; a wrong value changes nothing."""
+    """Return the node's options with the pod's annotations applied. An invalid annotation is ignored."""
     ignored = []
     for override in PodOverride if annotations else ():
         text = annotations.get(override.annotation)

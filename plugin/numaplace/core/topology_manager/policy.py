@@ -26,9 +26,9 @@ from numaplace.util.errors import InputError
 class PolicyResult:
     """Whether the pod or container is admitted, and the hint that the resource managers follow.
 
-    ``preferred`` holds the preferred merged hints, which beat all others. Merging the non-preferred hints too
-    takes about 100 times as long on 8 NUMA nodes. So that full merge runs only when ``selection`` is read, or
-    when ``hint`` is read and no merged hint is preferred.
+    ``preferred`` holds the merged hints that are preferred. Such a hint always beats a hint that is not
+    preferred. Merging the non-preferred hints too takes about 100 times as long on 8 NUMA nodes. So that full
+    merge runs only when ``selection`` is read, or when ``hint`` is read and no merged hint is preferred.
     """
 
     admit: bool
@@ -63,7 +63,9 @@ def merge(
     *,
     limits: Limits = DEFAULT_LIMITS,
 ) -> PolicyResult:
-    """Merge the providers' hints under a policy, preferred hints first as in kubelet 1.38. Never raises.
+    """Merge the providers' hints under a policy. Never raises.
+
+    As in kubelet 1.38, the preferred hints are merged first.
 
     ``none`` aligns nothing. ``best-effort`` always admits. ``restricted`` admits only with a preferred hint,
     and ``single-numa-node`` only with a preferred hint of one NUMA node.
@@ -82,7 +84,7 @@ def merge(
 
 
 def single_node_hints(filtered: Sequence[ResourceHints]) -> tuple[ResourceHints, ...]:
-    """Keep preferred hints of exactly one node or of any node (``filterSingleNumaHints``)."""
+    """Keep the preferred hints that name one NUMA node or have no affinity (``filterSingleNumaHints``)."""
     return tuple(
         ResourceHints(
             entry.resource,

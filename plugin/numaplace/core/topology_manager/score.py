@@ -1,8 +1,8 @@
 """Utilization scores (KEP-6007, "Topology Hint Score Plumbing" and "Per-Resource Weights").
 
 A score is the allocated share of the allocatable amount, as a whole percentage from 1 to 100. An empty NUMA
-node scores 1, so that 0 can mean "no score": a provider without a score must not pull an average towards
-"empty".
+node scores 1, so that 0 can mean "no score". Hints without a score are left out of averages, where they would
+make a NUMA node look emptier than it is.
 """
 
 from __future__ import annotations
@@ -38,8 +38,9 @@ def weighted_mean(scores: Iterable[tuple[int, int]]) -> int:
 def aggregate(scored: Iterable[tuple[ResourceName, Hint]], weights: Weights) -> int:
     """Return the weighted mean of the hints' scores, rounded down; 0 if none of them counts.
 
-    A hint counts if it has an affinity, a score above 0 and a weight above 0. The divisor is the sum of the
-    weights that count, so that only their ratios matter and the result stays within the scores' range.
+    A hint counts if it has an affinity, a score above 0 and a weight above 0. The divisor is the sum of these
+    hints' weights. So only the ratios of the weights matter, and the result lies between the lowest and the
+    highest score.
     """
     return weighted_mean(
         (hint.score, weights.of(resource))

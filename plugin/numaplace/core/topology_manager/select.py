@@ -17,11 +17,13 @@ class Selection:
     """The outcome of one selection.
 
     - ``chosen`` is the best hint. ``structural`` is the hint that would be best if scores were ignored.
-    - ``candidates`` holds one hint per distinct mask, in ascending order. For the chosen mask that is
-      ``chosen``. For another mask it is the first preferred hint, or the first hint if none is preferred.
-    - ``rule`` separates ``chosen`` from the runner-up, which is the best candidate with another mask. It is
-      ``only-candidate`` if there is no runner-up. So ``score`` means that another set of NUMA nodes tied on
-      all earlier rules and lost on its score, even if ``structural`` equals ``chosen``.
+    - ``candidates`` holds one hint per distinct mask, in ascending order. The chosen mask is represented by
+      ``chosen``. Every other mask is represented by its first preferred hint, or by its first hint if none is
+      preferred.
+    - ``rule`` is the rule of ``compare`` by which ``chosen`` beats the runner-up, the best candidate with
+      another mask. It is ``only-candidate`` if there is no runner-up. The rule ``score`` means that the
+      runner-up tied on all earlier rules and lost on its score. That can happen even if ``structural`` equals
+      ``chosen``.
     """
 
     chosen: Hint
@@ -58,8 +60,8 @@ def select(
         if not hint.mask:
             continue
         seen = by_mask.get(hint.mask)
-        # If a mask repeats without becoming preferred, it cannot change ``structural``. It can still change
-        # ``chosen``, through its score.
+        # A hint with a mask that was seen before can change ``structural`` only if it is the first preferred
+        # hint with that mask. Any hint can still change ``chosen``, through its score.
         if seen is None or (hint.preferred and not seen.preferred):
             by_mask[hint.mask] = hint
             if compare(structural, hint, without_scores).candidate_wins:

@@ -6,11 +6,11 @@ masks of the machine for each resource: n times 2^n steps for n NUMA nodes, howe
 The table needs, for each mask, the first combination of one hint per resource that merges to exactly that
 mask. So for each mask, we find each resource's first hint that contains it:
 
-- If these hints have no other node in common, they are that first combination, because no earlier hint
-  contains the mask.
-- If they have more nodes in common, another combination may still merge to the mask. Inclusion and exclusion,
-  over the number of hints that contain each mask, shows whether one does. The score sums are then
-  approximated by those of the first hints; we do not search for the true first combination.
+- If the intersection of these hints is exactly the mask, they are the first combination for the mask, because
+  no earlier hint contains it.
+- If the intersection has further NUMA nodes, another combination may still merge to the mask. To find out, we
+  count the combinations that merge to exactly this mask, by the inclusion-exclusion principle. If there are
+  any, we do not search for the first of them. We use the score sums of the first hints as an approximation.
 """
 
 from __future__ import annotations
@@ -36,7 +36,8 @@ def first_by_superset(levels: Sequence[Sequence[Term]], *, nodes: Sequence[int])
     points, weights = [0] * len(masks), [0] * len(masks)
     for terms in levels:
         firsts = _first_containing(terms, index_of)
-        # Append a term that stands in wherever no hint contains the mask. It leaves no common node.
+        # Append a term with an empty mask. It is picked if no hint contains the mask, and makes the
+        # intersection empty.
         padded = [*terms, Term(0, 0, 0)]
         picked = [padded[index] for index in firsts]
         common = list(map(and_, common, (term.key for term in picked)))

@@ -4,8 +4,8 @@ Each hint becomes a *term*: a *key*, which stands for its mask, and its contribu
 The terms of a combination are merged by adding up the contributions and *meeting* the keys. There are two
 ways to meet keys:
 
-- ``Intersection`` gives the merged mask of any combination. Its keys are masks within the machine, and two
-  keys meet in the nodes that they have in common.
+- ``Intersection`` gives the merged mask of any combination. Its keys are masks of the machine's NUMA nodes.
+  Meeting two keys gives the NUMA nodes that they have in common.
 - ``Agreement`` gives the preferred combinations, in which all hints are preferred and all masks are equal
   (``mergePermutation``). Its keys are the masks of preferred hints, and two keys meet only if they are equal.
 
@@ -13,8 +13,8 @@ A hint for any node meets every key. Many combinations result in the same key. S
 with a table of the distinct keys of the later resources, instead of with all their combinations.
 
 For example, a resource has hints for the nodes {0} and {0,1}, and the later resources can merge to {0} or
-{1}. By intersection, the new table has {0}, first reached with the first hint, and {1}, reached with the
-second.
+{1}. By intersection, the new table has two keys. The key {0} is first reached with the hint {0}, and the key
+{1} with the hint {0,1}.
 """
 
 from __future__ import annotations
@@ -87,18 +87,18 @@ class Meeting(Protocol):
     def improve(self, best: Best, term: Term, later: Best) -> None:
         """Combine the term with each entry of ``later``, and keep in ``best`` the most points for each key.
 
-        ``term.points`` is added with whichever sign it has. Callers must ignore an entry for ``NO_KEY``.
+        ``term.points`` may be negative. Callers must ignore an entry for ``NO_KEY``.
         """
 
     def leads_to(self, key: int, aim: Aim) -> bool:
-        """Return whether the key may still merge to a mask of ``aim``. It may err only by returning true."""
+        """Return whether the key may still merge to a mask of ``aim``. A false positive is allowed."""
 
     def first(self, terms: Sequence[Term], later: Table) -> Table:
         """Return the table for one resource's ``terms``, followed by the resources of the table ``later``."""
 
 
 class Intersection:
-    """Masks meet in their common nodes."""
+    """Merges two keys into the mask of the NUMA nodes that they have in common."""
 
     def terms(self, hints: Iterable[Hint], weight: int, *, default_mask: int) -> list[Term]:
         found = [
@@ -141,7 +141,7 @@ class Intersection:
 
 
 class Agreement:
-    """Equal affinities of preferred hints meet."""
+    """Merges the keys of preferred hints. Two keys meet only if they are equal, or if one is ``ANY_KEY``."""
 
     def terms(self, hints: Iterable[Hint], weight: int, *, default_mask: int) -> list[Term]:
         """Take the preferred hints that have a node of the machine, or that accept any node."""
@@ -196,8 +196,8 @@ def _distinct(terms: Iterable[Term]) -> Iterable[Term]:
 def _submasks(key: int, later: Table) -> Iterable[int]:
     """Return the masks that ``key`` can merge to, or a superset of them.
 
-    These are its non-empty submasks, or its intersections with the keys of ``later`` if there are fewer of
-    those.
+    The result is all non-empty submasks of ``key``. If ``later`` has fewer entries than ``key`` has submasks,
+    the result is instead the intersections of ``key`` with the keys of ``later``.
     """
     if 1 << key.bit_count() > len(later):
         yield from {key & other for other in later}

@@ -1,14 +1,14 @@
-"""Finds the hint that the strategy picks among combinations that tie before scores count.
+"""Finds the merged hint that the strategy picks, among those that tie if scores are ignored.
 
-The kubelet tries all combinations of one hint per resource in lexicographic order, and replaces its current
-hint by each one that beats it. We call that the *fold*. The result can depend on the order: a hint never
-replaces one with the same mask, whatever their scores, and scores do not count against an unscored hint. So
-it is not enough to look for the best score, and this module follows the fold itself, as a depth-first search
-with one level per resource.
+The kubelet tries all combinations of one hint per resource in lexicographic order, and merges each into a
+hint. If that hint beats the best hint so far, it becomes the current hint. We call this loop the *fold*. The
+result can depend on the order, for two reasons. A hint never replaces a hint with the same mask, whatever
+their scores. And scores are ignored if either hint has none. So it is not enough to look for the best score,
+and this module follows the fold itself, as a depth-first search with one level per resource.
 
-It enters only the branches that can change the current hint. To tell which, a table for each resource lists
-the masks that the later resources can still merge to, and the most points that they can add. ``terms``
-defines *term*, *key* and *points*.
+The search enters only the branches that can change the current hint. To recognize these branches, a table for
+each resource lists the masks that the later resources can still merge to, and the most points that they can
+add. ``terms`` defines *term*, *key* and *points*.
 
 For a strategy that prefers the lowest score, points are negated here, so that more points are always better.
 """

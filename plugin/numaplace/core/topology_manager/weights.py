@@ -49,8 +49,8 @@ class Weights:
 def parse_weights(text: str) -> Weights:
     """Parse ``resource=weight`` pairs, separated by commas; blanks and empty entries are skipped.
 
-    Names are not checked against the node: an unknown one simply never scores (KEP-6007).
-    Raises one ``OptionError`` that names every bad entry, and what is allowed.
+    Names are not checked against the node: the weight of an unknown resource has no effect (KEP-6007). Raises
+    one ``OptionError`` that names every invalid entry, and describes the valid format.
     """
     return _collect(partial(_split, entry) for entry in text.split(",") if entry.strip(_BLANKS))
 
@@ -83,7 +83,7 @@ def weights_from_mapping(mapping: Mapping[str, object]) -> Weights:
 
 
 class _EntryError(Exception):
-    """One entry, and what is wrong with it."""
+    """One entry of the weights is invalid. The message names the entry and the reason."""
 
     def __init__(self, entry: str, reason: str) -> None:
         super().__init__(f'invalid entry "{entry}" ({reason})')

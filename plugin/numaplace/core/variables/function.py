@@ -59,9 +59,11 @@ def pci_order(function: Function) -> tuple[object, ...]:
 
 
 def as_stated(device: Device, kind: DeviceKind) -> Function:
-    """Return a device's ``Function`` without reading the host, as for simulated or file-declared devices.
+    """Return a device's ``Function`` from the device's own fields, without reading sysfs.
 
-    Only a GPU takes its address from the end of its PCI path, because a NIC's path may end at its PF.
+    This suits simulated devices, and devices that are declared in a file. If no other field gives a GPU's
+    address, the last element of its PCI path is used. That is not done for a NIC, because the path of a VF
+    may end at its PF.
     """
     names = (device.address, device.id, *(device.pci_path[-1:] if kind is DeviceKind.GPU else ()))
     match = next(filter(None, map(_ADDRESS.fullmatch, names)), None)

@@ -1,10 +1,11 @@
 """Groups a container's NICs into networks. Within a network, any NIC can be used instead of another.
 
 The cabling is unknown, so each resource counts as a network of its own. *Rails* are the exception, and
-together form one network. Rails are resources that have one card each, and whose names differ only in numbers
-or in a final letter, such as ``rail0`` and ``rail1``, or ``ib_a`` and ``ib_b``. The names matter because the
-PCI tree cannot tell two rails from a compute card and a storage card. If rails are not recognised, the only
-effect is that each GPU's list of NICs is longer.
+together form one network. Resources count as rails if each has a single card, and if their names differ only
+in numbers or in a final letter. Examples are ``rail0`` and ``rail1``, or ``ib_a`` and ``ib_b``. The names are
+needed because the PCI tree does not show whether two cards are on the same network, or whether one is for
+compute traffic and the other for storage. If rails are not recognised, the only effect is that each GPU's
+list of NICs is longer.
 """
 
 from __future__ import annotations

@@ -2,8 +2,9 @@
 
 ``core.placement.matching`` chooses the container's devices as sets, and does not say which NIC serves which
 GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if no other NIC of its network is nearer. All NICs
-that can use GPUDirect RDMA with the GPU count as near. A GPU only gets near NICs, so it shares a port with
-another GPU rather than lose GPUDirect RDMA. A *port* is a NIC's link, which all VFs of a PF share.
+that can use GPUDirect RDMA with the GPU count as near. A *port* is a NIC's link, which all VFs of a PF share.
+A GPU gets only near NICs. If there are too few near ports, two GPUs share a port, so that neither loses
+GPUDirect RDMA.
 
 For example, two GPUs and four ports are below one switch. Each GPU first takes a port of its own, and then
 one of the two that are left. With a single port below that switch, both GPUs get that port.
@@ -25,7 +26,7 @@ _Near = Mapping[Function, Mapping[Function, Level]]
 
 
 def one_per_port(nics: Iterable[Function]) -> list[Function]:
-    """Return the first function of each port, which is the PF if that is among them."""
+    """Return one NIC for each port: the NIC with the lowest PCI address, which is the PF if present."""
     by_port: dict[PciPath, Function] = {}
     for nic in sorted(nics, key=pci_order):
         by_port.setdefault(nic.path, nic)
@@ -35,7 +36,7 @@ def one_per_port(nics: Iterable[Function]) -> list[Function]:
 def nics_of_gpus(
     topology: NumaTopology, gpus: Sequence[Function], networks: Sequence[Network]
 ) -> list[list[Function]]:
-    """Return the NICs of each GPU, network by network. If any NIC has RDMA, those without are omitted.
+    """Return the NICs of each GPU, network by network. If any NIC has RDMA, only RDMA NICs are used.
 
     Some programs use only a GPU's first NIC. So the networks are in the same order for all GPUs. The nearest
     network comes first, and among equally near networks the one with more NICs comes first.
@@ -93,7 +94,7 @@ def _divide(near: _Near) -> dict[Function, list[Function]]:
     given = {gpu: [first[gpu]] for gpu in near}
     remaining = {nic for levels in near.values() for nic in levels}.difference(first.values())
     for nic in sorted(remaining, key=pci_order):
-        # If a GPU already uses a port, it is preferred for further VFs of that port.
+        # Further VFs of a port go preferably to a GPU that already uses that port.
         ranks = {
             gpu: (levels[nic], all(own.path != nic.path for own in given[gpu]), len(given[gpu]))
             for gpu, levels in near.items()
@@ -107,8 +108,8 @@ def _divide(near: _Near) -> dict[Function, list[Function]]:
 def _first_nics(near: _Near) -> dict[Function, Function]:
     """Give each GPU the nearest NIC on a least used port.
 
-    The subtrees of a PCI tree are nested, so letting the GPUs with the fewest near NICs choose first uses the
-    most ports.
+    The GPUs with the fewest near NICs choose first. This order uses as many different ports as possible,
+    because any two subtrees of a PCI tree are either nested or disjoint.
     """
     port_users: Counter[PciPath] = Counter()
     nic_users: Counter[Function] = Counter()

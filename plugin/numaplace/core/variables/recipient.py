@@ -2,12 +2,12 @@
 
 ``core.state.attribution`` returns the probable container, which is enough for GetPreferredAllocation. A
 ``NUMAPLACE_GPU_*`` variable must be correct, so this module returns every container that is possible, and the
-caller needs exactly one.
+caller continues only if there is exactly one.
 
 The kubelet allocates a pod's containers in order (``allocateAlignedResources``), and a List shows each of a
 container's resources as soon as its Allocate has returned (``allocateContainerResources``). So within a pod,
 a call is for the first container that requests the resource and does not hold it. An admitted pod has no such
-container. A List omits init containers, so their devices must come from elsewhere.
+container. A List omits init containers, so the caller passes their devices separately (``Unlisted``).
 
 A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
@@ -47,8 +47,9 @@ def possible_recipients(
 ) -> Iterator[Recipient]:
     """Yield, for each listed pod with a known spec, the next container that will get the resource.
 
-    Pods that count as ``admitted`` are searched too, except for their init containers, because a pod that is
-    recreated between two Lists can be mistaken for its predecessor.
+    Pods that count as ``admitted`` are searched too. The reason is that a pod may be recreated under the same
+    name between two Lists, and is then mistaken for its admitted predecessor. Only the init containers of
+    such pods are skipped.
     """
     for key, uses in entries.items():
         pod = specs.get(key)

@@ -24,7 +24,10 @@ NAMES = frozenset({IDS, PCI, NUMA, CPUS, NIC_PCI, NIC_RDMA})
 UNKNOWN = "-"
 
 MAX_DEVICES = 256
-"""More GPUs or NICs than any real container has. Some plugins list a device for each MiB of GPU memory."""
+"""The variables describe at most this many GPUs or NICs, which is more than any real container has.
+
+The limit is needed because some plugins list a device for each MiB of GPU memory.
+"""
 MAX_VALUE_LENGTH = 32 * 1024
 """Linux cannot start a program with a variable above 128 KiB (``MAX_ARG_STRLEN``)."""
 
@@ -34,7 +37,7 @@ _SAFE = re.compile(r"\w[\w.:/@+-]*", re.ASCII)
 def variables_of(
     topology: NumaTopology, gpus: Collection[Function], networks: Sequence[Network] = ()
 ) -> dict[str, str]:
-    """Return the variables that have at least one known entry.
+    """Return the variables, each with one entry per GPU. A variable without any known entry is omitted.
 
     The result is empty if no GPU has a known PCI address or NUMA node.
     """
@@ -64,7 +67,7 @@ def variables_of(
 
 
 def _by_gpu(devices: Iterable[Function]) -> list[list[Function]]:
-    """Return the devices in the order of the entries, with the time slices of each GPU together."""
+    """Return one list of devices per GPU, in PCI order. The time slices of a GPU share one list."""
     found: dict[str, list[Function]] = {}
     for device in sorted(devices, key=pci_order):
         # A program sees each partition as a GPU.

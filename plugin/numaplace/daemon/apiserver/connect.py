@@ -1,4 +1,7 @@
-"""Connects to the API server, if that is enabled, and credentials and the node's name are available."""
+"""Connects to the API server, if the configuration enables that.
+
+The connection also needs credentials and the name of the Kubernetes node.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,7 @@ def connect_cluster(
         write = log.warning if config.enabled is ClusterMode.ON else log.info
         write("the API server is not used", reason=str(error))
         return None
-    # Imported here, so that a daemon without an API server does not spend memory on them.
+    # These modules are imported here, so that they take no memory in a daemon without an API server.
     from numaplace.adapters.apiserver.client import ApiClient
     from numaplace.adapters.apiserver.peers import Peers
     from numaplace.daemon.apiserver.cluster import Cluster

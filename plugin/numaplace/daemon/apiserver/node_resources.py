@@ -1,9 +1,10 @@
-"""Reads the extended resources in the Node's status, so that explanations do not report them as missing.
+"""Reads the extended resources in the Node's status, for explaining why a pod is rejected.
 
 A controller can write such a resource into the status at any time, without a device plugin. For example,
-KubeVirt's bridge-marker adds ``bridge.network.kubevirt.io/br1``, which PodResources never shows. The daemon
-has no permission to watch Nodes, and polling would load the API server for nothing. So the daemon reads its
-Node just before it explains why a pod is rejected.
+KubeVirt's bridge-marker adds ``bridge.network.kubevirt.io/br1``, which PodResources never shows. An
+explanation must not report such a resource as missing. The daemon has no permission to watch Nodes, and
+polling would load the API server for nothing. So the daemon reads its Node just before it explains why a pod
+is rejected.
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ class NodeResources:
             await asyncio.wait([self._request], timeout=seconds)
 
     async def _read(self) -> None:
-        # The watch of the pods already reports an API server that fails.
+        # Errors are not logged here, because the watch of the pods already logs failures of the API server.
         with suppress(PeerError, TimeoutError):
             async with asyncio.timeout(REQUEST_SECONDS):
                 self._amounts = await self._fetch()

@@ -34,11 +34,11 @@ def invalidates(
     ``requests`` are the requests against which the set was checked in ``state``. A pod makes the set unsafe
     in three cases:
 
-    - Its init containers determine where its devices are (``tied_in``).
+    - One of its init containers determines the NUMA nodes of the pod's devices (``tied_in``).
     - It requests no steerable resource, but it does request another resource that ``requests`` need. The
       kubelet admits it without a call to numaplace, so the set is not updated. The next pod would then find
       the same set, but fewer free CPUs, less memory, or fewer devices of other plugins.
-    - Its request is not among ``requests``, and the set harms it.
+    - Its request is not among ``requests``, and the pod would be worse off with the set than without it.
     """
     pods = tuple(pods)
     if tied_in({(pod.namespace, pod.name): pod for pod in pods}, node) is not None:

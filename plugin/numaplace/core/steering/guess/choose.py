@@ -1,11 +1,14 @@
 """Chooses the topology to withhold when the next pod is unknown.
 
 The *withheld set* consists of the free devices that are published without topology, so that the kubelet
-prefers other NUMA nodes. No possible request may be worse off for it (``prediction.harm``), and each known
-request must get the NUMA nodes that the strategy prefers. If no set achieves both, or nothing is gained, the
-decision gives the reason and withholds nothing. To withhold topology in this way is to *steer*
-(``core.steering``), and a resource is *steerable* if numaplace may do so for its devices. Requests that share
-a steerable resource are steered all together or not at all.
+prefers other NUMA nodes. The set must meet two conditions. It must not make any possible request worse off
+(``prediction.harm``). And each known request must get the NUMA nodes that the strategy prefers. If no set
+meets both conditions, or if the kubelet already follows the strategy, the decision gives the reason and
+withholds nothing.
+
+To withhold topology in this way is to *steer* (``core.steering``), and a resource is *steerable* if numaplace
+may do so for its devices. If several requests share a steerable resource, either all of them are steered or
+none is.
 
 Decisions that are each harmless can add up to a rejection: with pods of several sizes, one pod's placement
 determines the room for the next. So steering acts only if all pods have the same request, or if their
@@ -48,13 +51,14 @@ def choose(
 ) -> SteeringDecision:
     """Return the withheld set for the next admission. It is deterministic, and never raises.
 
-    - ``states`` are the states that the node may be in by then, the likeliest first (``state_of``,
-      ``next_states``). The set follows the strategy in the first state, and harms no request in any.
+    - ``states`` are the states that the node may be in at that admission, the likeliest first (``state_of``,
+      ``next_states``). In the first state, the set makes the kubelet follow the strategy. The set must not
+      harm a request in any of the states.
     - ``requests`` are the requests that may arrive. If there are none, nothing is withheld.
     - ``kept`` has, by resource, the NUMA nodes on which a container under admission may still get devices.
       These keep their true topology.
-    - ``certain`` says that no other requests can arrive. If it is false, and the policy rejects pods, the set
-      must be safe for any request.
+    - ``certain`` says that no other requests can arrive. If it is false, and the Topology Manager's policy
+      rejects unaligned pods, the set must be safe for any request.
     - ``preferring`` is a withheld set that breaks ties. Among equally good sets, the search favors those that
       withhold the same NUMA nodes as ``preferring``.
     """
@@ -199,7 +203,7 @@ class _Steering:
     def _components(
         self, requests: Sequence[Request]
     ) -> Iterator[tuple[frozenset[ResourceName], Sequence[Request]]]:
-        """Group the requests that share a steerable resource, directly or through others.
+        """Group the requests that share a steerable resource, directly or through a chain of other requests.
 
         Yield the steerable resources and the requests of each group.
         """

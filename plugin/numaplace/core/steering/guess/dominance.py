@@ -1,10 +1,10 @@
 """Proves that a withheld set harms no request at all, under the policy ``single-numa-node``.
 
 The *withheld set* consists of the free devices that steering publishes without topology (``core.steering``).
-For each NUMA node with such devices, there must be a second NUMA node that keeps its true topology. The
-second must have at least as many free devices, exclusive CPUs and bytes of every memory type as the first.
-Any pod that fits the first then fits the second. The other policies may admit a pod on several NUMA nodes,
-which this comparison does not cover.
+For each NUMA node A with such devices, there must be a NUMA node B that keeps its true topology. B must have
+at least as many free devices, free exclusive CPUs and free bytes of every memory type as A. Any pod that fits
+on A then fits on B, so withholding A's topology cannot cause a rejection. The other policies may admit a pod
+on several NUMA nodes, which this comparison does not cover.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Counts the resources of pods that match no known request.
 
-The *known requests* are those that the next pod is expected to have (``core.steering.guess``). The counted
-resources are not available to them.
+The *known requests* are those that the next pod is expected to have (``core.steering.guess``). A resource
+that a pod of another kind holds is not available to pods with those requests.
 """
 
 from __future__ import annotations
@@ -26,9 +26,10 @@ def held_by_others(
     """Return the amounts, by resource and NUMA node, of the containers that match no ``known`` request.
 
     Under the scope ``pod``, whole pods are compared instead. A container that is still being admitted has
-    only a part of its resources, so it matches no request either. Its amounts then reduce the capacity for
-    known requests (the *slots* of ``interchangeable``), instead of counting as an occupied slot. An
-    allocation that spans several NUMA nodes counts on each.
+    only a part of its resources, so it matches no request either. The module ``interchangeable`` counts how
+    many pods with known requests fit on a NUMA node. There, such a container reduces the NUMA node's
+    capacity, instead of counting as one of those pods. An allocation that spans several NUMA nodes counts on
+    each.
     """
     found: Counter[tuple[ResourceName, int]] = Counter()
     for pod in snapshot.pods:

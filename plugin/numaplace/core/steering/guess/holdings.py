@@ -1,17 +1,18 @@
 """Infers which devices the container under admission holds during Allocate, and which it may still request.
 
 Allocate does not name the container. The container holds the devices of this call (the *grant*), and perhaps
-those of an earlier call for the same pod (``core.state.admission``). The *withheld set*, that is, the free
-devices that steering publishes without topology (``core.steering``), must be safe for each of these possible
-*holdings*.
+those of an earlier call for the same pod (``core.state.admission``). Each of these possibilities is called a
+*holding*. Steering publishes some free devices without topology (``core.steering``). This *withheld set* must
+be safe whichever holding is the true one.
 
 The container's NUMA affinity is already fixed, and its other devices are allocated right after the response.
 So the NUMA nodes of that affinity keep their true topology for the resources that the container may still
 request.
 
-A container that follows an init container is admitted only on the NUMA nodes of the devices and CPUs that it
-reuses (``generateDeviceTopologyHints``, ``generateCPUTopologyHints``). So the resources that such a later
-container requests also keep their topology on those NUMA nodes.
+The container under admission may be an init container, whose devices and CPUs a later container reuses. The
+later container is admitted only on the NUMA nodes of these devices and CPUs (``generateDeviceTopologyHints``,
+``generateCPUTopologyHints``). So those NUMA nodes also keep their topology for the resources that the later
+container requests.
 """
 
 from __future__ import annotations
@@ -158,8 +159,8 @@ def kept_nodes(
 
     ``requests`` are the requests that the container under admission may have. ``certain`` says that it can
     have no other request. If ``certain`` is false, each resource that the container does not hold yet keeps
-    its topology on the container's NUMA nodes. NUMA nodes that are already ``withheld`` are an exception,
-    because the kubelet computed the container's affinity without them.
+    its topology on the container's NUMA nodes. That rule does not apply to NUMA nodes that are already
+    ``withheld``, because the kubelet computed the container's affinity without them.
 
     ``later`` has the limits of the containers that would reuse these devices if this is an init container
     (``Attribution.later``). If it is ``None``, any of the ``requests`` may follow.
@@ -209,7 +210,7 @@ def _needed_by_next_container(holdings: PossibleHoldings, units: Sequence[Reques
 
 
 def may_have_more_containers(node: KubeletModel, possible_pods: Iterable[PodUse]) -> bool:
-    """Return whether the pod's affinity may be in use for longer than this container's admission.
+    """Return whether further containers of the pod may be admitted with the same NUMA affinity.
 
     Under the scope ``pod``, one affinity is fixed for all containers. Until they all have their devices,
     every device that they may get must keep its topology. Init containers are not listed, but later

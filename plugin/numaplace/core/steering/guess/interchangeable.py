@@ -1,11 +1,14 @@
 """Determines whether requests are interchangeable, so that placement cannot affect which pods are admitted.
 
 If all pods have the same request, each NUMA node has a fixed number of *slots*. A slot holds one pod, and a
-pod takes exactly one slot wherever it goes. That is not true if a pod or a device spans NUMA nodes.
+pod takes exactly one slot wherever it goes. Placement then cannot change how many pods fit, unless a pod or a
+device spans NUMA nodes.
 
 With several requests, a small pod on an empty NUMA node may take a large pod's slot, and looking one pod
-ahead does not prevent such rejections. Requests are interchangeable only if they all need the same amount of
-one resource, and no other resource runs out first in any mix. That resource then counts the slots.
+ahead does not prevent such rejections. Different requests are interchangeable only if they all need the same
+amount of one resource, and no other resource runs out before it, whichever mix of pods arrives. That resource
+then determines the number of slots. For example, pods with one GPU and either two or four CPUs are
+interchangeable if each NUMA node has at least four CPUs for each of its GPUs.
 
 A *unit* is the part of a request that gets one decision of the Topology Manager: a container, or the whole
 pod under the scope ``pod``.
@@ -50,7 +53,7 @@ class _PodRequest:
 
 
 class InterchangeableRequests:
-    """Compares the requests that may arrive, in one state."""
+    """Compares the requests that may arrive, for one state of the kubelet's managers."""
 
     def __init__(
         self, node: KubeletModel, state: ManagersState, preferred: PreferredMasks, requests: Sequence[Request]
@@ -116,7 +119,10 @@ class InterchangeableRequests:
         return fits or self._node.policy == PolicyName.SINGLE_NUMA_NODE
 
     def _is_slot(self, resource: ResourceName, pods: Sequence[_PodRequest]) -> bool:
-        """Return whether all pods need the same amount of the resource, and no other runs out first."""
+        """Return whether this resource alone determines the number of slots.
+
+        All pods must need the same amount of it, and no other resource may run out before it does.
+        """
         size = self._common_size(resource, pods)
         if not size:
             return False
@@ -156,14 +162,17 @@ class InterchangeableRequests:
         return all(self._preferred.is_open(1 << node) for node in self._node.topology.nodes)
 
     def _shares_sockets(self) -> bool:
-        """Return whether CPUs of one NUMA node serve pods of another (``align-by-socket``)."""
+        """Return whether a pod may get CPUs from another NUMA node of its socket (``align-by-socket``)."""
         cpu = self._node.cpu
         if not isinstance(cpu, StaticCpuPolicy) or not cpu.options.align_by_socket:
             return False
         return any(len(nodes) > 1 for nodes in cpu.topology.numa_in_socket.values())
 
     def _leaves_a_split_pod(self, resource: ResourceName, size: int, slots: Mapping[int, int]) -> bool:
-        """Return whether the leftovers of all NUMA nodes add up to one more pod, which best-effort admits."""
+        """Return whether one more pod fits across NUMA nodes once all slots are taken.
+
+        Only the policy ``best-effort`` admits such a pod.
+        """
         if self._node.policy != PolicyName.BEST_EFFORT:
             return False
         return (
@@ -193,7 +202,7 @@ class InterchangeableRequests:
         return allocatable - allocated
 
     def _on_one_node(self, pod: _PodRequest) -> int:
-        """Return the most pods of this request that one empty NUMA node holds."""
+        """Return the largest number of pods with this request that fit on one empty NUMA node."""
         total: Counter[ResourceName] = Counter()
         for unit in pod.units:
             total.update(unit)

@@ -1,4 +1,7 @@
-"""Learns the requests of this node's pods from their specs and from PodResources."""
+"""Learns the requests of this node's pods from their specs and from PodResources.
+
+The package ``core.steering.guess`` expects the next pod to have one of these requests.
+"""
 
 from __future__ import annotations
 
@@ -35,8 +38,9 @@ class LearnedRequests:
         """Return a copy that has learned the requests of new pods.
 
         A pod's spec is used if it is known, which can be before the pod is in any PodResources List.
-        Otherwise its entry in ``pods`` is used, but only once the pod is ``settled``: during admission, the
-        entry shows only a part of the request.
+        Otherwise its List entry in ``pods`` is used. During admission, that entry shows only a part of the
+        request. So it is used only once the pod is in ``settled``, the set of pods whose entries have stopped
+        changing.
         """
         present = specs.keys() | settled
         new = present - self._noted

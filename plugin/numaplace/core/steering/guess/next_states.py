@@ -1,8 +1,8 @@
 """Predicts the node's possible states after the container under admission has all its resources.
 
-The kubelet allocates devices first, then exclusive CPUs, then memory. Topology that steering
-(``core.steering``) publishes during Allocate applies to the next admission, so it must be safe for the state
-after these steps.
+The kubelet allocates devices first, then exclusive CPUs, then memory. Steering (``core.steering``) publishes
+new device topology during an Allocate call, before these steps are complete. That topology applies to the
+next admission, so it must be safe in the state after the last step.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ def next_states(
 ) -> tuple[ManagersState, ...]:
     """Return the possible states once the container under admission has all that it requests.
 
-    ``held`` counts the devices that it has so far, which ``state`` already includes. ``mask`` has their NUMA
-    nodes. Each of the expected ``requests`` with exactly these device counts gives one state. ``state``
-    itself comes last, in case the admission fails. If no request matches, the result is empty, because the
-    container's further needs are unknown (``ManagersState.unsettled``).
+    ``held`` counts the devices that the container has so far, and ``mask`` has their NUMA nodes. ``state``
+    already counts these devices as allocated. Each of the expected ``requests`` with exactly these device
+    counts gives one state. ``state`` itself comes last, in case the admission fails. If no request matches,
+    the result is empty, because the container's further needs are unknown (``ManagersState.unsettled``).
     """
     if node.cpu is None or node.memory is None:
         return ()

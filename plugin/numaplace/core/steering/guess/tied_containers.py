@@ -29,9 +29,10 @@ def tied_in(specs: Mapping[PodKey, Pod], node: KubeletModel) -> StateUnknown | N
     """Return a reason not to predict, if an init container determines where a pod's devices must be.
 
     An init container that requests no steerable resource is placed without a call to numaplace. A later
-    container is admitted only on the NUMA nodes of the exclusive CPUs and devices that it reuses (the CPU
-    manager's ``generateCPUTopologyHints``, the device manager's ``generateDeviceTopologyHints``). If steering
-    has withheld the topology of its devices there, the pod is rejected.
+    container reuses the init container's exclusive CPUs and devices, and is admitted only on their NUMA nodes
+    (the CPU manager's ``generateCPUTopologyHints``, the device manager's ``generateDeviceTopologyHints``). If
+    the later container also requests devices whose topology is withheld on those NUMA nodes, the pod is
+    rejected.
     """
     if node.scope is Scope.POD:
         return None
@@ -55,7 +56,10 @@ def tied_in(specs: Mapping[PodKey, Pod], node: KubeletModel) -> StateUnknown | N
 def kept_in(
     snapshot: Snapshot, specs: Specs, node: KubeletModel, *, admitting: Collection[PodKey]
 ) -> StateUnknown | None:
-    """Return a reason not to predict, if a pod's spec shows that it holds more than PodResources lists."""
+    """Return a reason not to predict, if a pod's init container keeps resources that are not listed.
+
+    That is the case if the pod's spec needs more of a resource than PodResources shows for the pod.
+    """
     for pod in snapshot.pods:
         spec = None if pod.key in admitting else specs.pods.get(pod.key)
         if spec is None or not any(one.kind is ContainerKind.INIT for one in spec.init_containers):

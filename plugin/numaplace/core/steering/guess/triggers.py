@@ -1,8 +1,8 @@
-"""The two moments at which steering without the gate decides: between admissions, and during Allocate.
+"""Makes the steering decisions for an unknown next pod: between admissions, and during Allocate.
 
 Each decision chooses the *withheld set*: the free devices that are published without topology, so that the
 kubelet prefers other NUMA nodes. A *grant* is the devices of one Allocate call. ``core.steering`` describes
-steering and the gate.
+steering.
 """
 
 from __future__ import annotations
@@ -35,7 +35,10 @@ from numaplace.core.steering.known_state import known_state, unlisted_in
 
 @dataclass(frozen=True, slots=True)
 class GrantSeen:
-    """The devices of an Allocate call, and their container according to a later PodResources List."""
+    """The devices of an Allocate call, and the container that probably received them.
+
+    The container is inferred from a later PodResources List.
+    """
 
     resource: ResourceName
     ids: frozenset[DeviceId]
@@ -65,8 +68,8 @@ def state_for_guessing(
 ) -> ManagersState | StateUnknown:
     """Return the result of ``known_state``, unless init containers make the state unknown.
 
-    They do so if they keep resources that PodResources does not list, or if they may determine the NUMA node
-    of the next pod's devices.
+    The state counts as unknown if init containers keep resources that PodResources does not list. It also
+    counts as unknown if an init container may determine the NUMA node of the next pod's devices.
     """
     return (
         unlisted_in(snapshot, unlisted)
@@ -83,7 +86,7 @@ def decision_at_rest(
     requests: RequestsInForce,
     settings: PlacementSettings,
 ) -> Decided:
-    """Choose the topology for the next admission while none is in progress."""
+    """Choose the topology for the next admission, at a time when no pod is being admitted."""
     states = state if isinstance(state, StateUnknown) else [state]
     decision = choose(node, states, requests.requests, settings=settings, certain=requests.certain)
     return Decided(decision, None if isinstance(state, StateUnknown) else state)

@@ -1,8 +1,8 @@
 """Records of the pods that have left the queue, because the kubelet can still admit or reject them.
 
-The package's docstring explains the queue, steering and plans. A pod's *turn* lasts from the response to the
-gate (the webhook for pods' bindings) until its admission. A pod is *overdue* if it was not bound or admitted
-in time.
+The package's docstring explains the queue, steering and plans. A pod's *turn* begins when the daemon responds
+to the gate (the webhook for pods' bindings), and ends with the pod's admission. A pod is *overdue* if it was
+not bound or admitted in time.
 
 A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
@@ -35,7 +35,7 @@ class History:
     gone_until: Mapping[ResourceName, float] = field(default_factory=dict)
     """For each resource, the time until which an Allocate call may be for a pod that has been deleted."""
     unaffected: Mapping[PodKey, bool] = field(default_factory=dict)
-    """Whether steering is ruled out as the cause if the kubelet rejects the pod."""
+    """For each pod, true if a rejection by the kubelet cannot have been caused by steering."""
 
     def with_ended(self, pod: Pod, now: float, *, overdue: bool) -> History:
         return replace(self, ended=_updated(self.ended, {pod.uid: now + LATE_SECONDS if overdue else now}))
@@ -47,7 +47,10 @@ class History:
         return replace(self, unaffected=_updated(self.unaffected, {pod.key: unaffected}))
 
     def may_be_admitted_late(self, pending: Iterable[Pod], now: float) -> bool:
-        """Return whether one of these bound pods is overdue and may still come, which would spoil a plan."""
+        """Return whether one of these bound pods is overdue, but may still be admitted by the kubelet.
+
+        Such a late admission would invalidate the plan for another pod.
+        """
         return any(now < self.ended.get(pod.uid, -inf) for pod in pending)
 
     def may_be_for_gone_pod(self, resource: ResourceName, now: float) -> bool:

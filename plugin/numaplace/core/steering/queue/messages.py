@@ -1,8 +1,9 @@
-"""The events that ``advance`` takes, and the effects that it returns.
+"""The input events and the output effects of the queue's state machine (``advance``).
 
-The package's docstring defines the terms. In short, a pod's *turn* lasts from the response to the gate until
-its admission, a *step* is one decision of the Topology Manager, a *grant* is one Allocate call, and a *List*
-is a response of the kubelet's PodResources API.
+The package's docstring defines the terms. In short, a pod's *turn* begins when the daemon responds to the
+*gate*, the webhook for pods' bindings, and ends with the pod's admission. A *step* is one decision of the
+Topology Manager, and a *grant* is one Allocate call. A *List* is a response of the kubelet's PodResources
+API.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from numaplace.core.steering.queue.value import Entry, Job, Phase
 from numaplace.core.steering.turn import Grant, Step, Turn
 
 Denial = tuple[str, str]
-"""The kubelet's reason for a certain rejection, and its cause."""
+"""Why the kubelet is sure to reject a pod: the reason that it would report, and a text with the cause."""
 
 
 class Verdict(NamedTuple):
@@ -41,10 +42,11 @@ class End(StrEnum):
     GONE = "gone"
     """The pod was deleted, rejected or bound to another node."""
     OVERDUE = "overdue"
-    """The pod was not bound or admitted in time. It may still come."""
+    """The pod was not bound or admitted in time. The kubelet may still admit it later."""
 
 
-# Effects. The job effects (``Job``) are declared in ``value``, because the queue holds the running job.
+# Effects. Those of the type ``Job`` are declared in ``value``, because the queue's state includes the running
+# job.
 
 
 class Respond(NamedTuple):

@@ -1,9 +1,10 @@
 """The state of the queue of turns, and its queries.
 
-The package's docstring defines the terms. In short, a pod's *turn* lasts from the response to the gate until
-its admission. Its *plan* has a *step* for each decision of the Topology Manager, with the topology to
-withhold and the Allocate calls (*grants*) that end the step. Pods of one *shape* have equal requests and
-annotations. A *List* is a response of the kubelet's PodResources API.
+The package's docstring defines the terms. In short, a pod's *turn* begins when the daemon responds to the
+*gate*, the webhook for pods' bindings, and ends with the pod's admission. A pod is *expected* once it has a
+place in the order of admissions. Its *plan* has a *step* for each decision of the Topology Manager, with the
+topology to withhold and the Allocate calls (*grants*) that end the step. Pods of one *shape* have equal
+requests and annotations. A *List* is a response of the kubelet's PodResources API.
 
 Times are seconds of one monotonic clock.
 
@@ -33,9 +34,12 @@ MAX_UNUSED_TURNS = 2
 """After this many turns in a row whose pods were not bound, a namespace gets no turns (``UnusedTurns``)."""
 
 ADMISSIONS_SHARE = 0.5
-"""A request waits for the admissions of earlier pods for at most this fraction of its time limit."""
+"""A request of the gate waits for earlier pods' admissions for at most this fraction of its time limit."""
 BINDINGS_SHARE = 0.8
-"""A request that waits for pods of another shape is near its deadline after this fraction of its limit."""
+"""After this fraction of its time limit, a request of the gate counts as near its deadline.
+
+A request waits that long if the bindings of pods of another shape are slow (``Queue.near_deadline``).
+"""
 LOOKUP_SHARE = 1 / 15
 """An unbound pod is first looked up at the API server after this fraction of ``arrival_seconds``.
 
@@ -44,7 +48,7 @@ Further lookups follow at doubling intervals.
 
 
 class Phase(IntEnum):
-    """A pod passes these in order, until it is admitted, gone or overdue."""
+    """The phases of a pod in the queue, in order. The pod leaves when it is admitted, gone or overdue."""
 
     WAITING = auto()
     """The gate's request is open, and the pod has no place in the order yet."""
@@ -137,7 +141,7 @@ class Entry:
     def is_allocated(self, before: float = inf) -> bool:
         """Return whether the kubelet made all planned calls for this pod before the time ``before``.
 
-        A List that is taken at that time must then include the pod.
+        If so, a List that is taken at the time ``before`` must include the pod.
         """
         if self.plan is None or self.plan.steps or self.plan.granted_at is None:
             return False
@@ -180,7 +184,7 @@ class ConfirmTopology:
 
 
 Job = ReadState | MakePlan | ConfirmTopology
-"""The effects that prepare a turn. Each builds on the one before it, so only one runs at a time."""
+"""The effects that prepare a turn. Each job builds on the previous job, so only one runs at a time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -316,13 +320,14 @@ class Queue:
     def next_to_plan(self, now: float) -> Entry | None:
         """Return the next pod to plan, if there is one.
 
-        Normally that is a waiting pod whose place in the order is certain. While an expected pod lacks a
-        plan, it can only be the first such pod, once that pod is bound.
+        Normally that is a waiting pod whose place in the order is certain. But some expected pods may have
+        been allowed without a plan. In that case only the first of those pods can be planned, and only after
+        it is bound.
         """
         if self.expected and self.state_after is None:
             first = next((one for one in self.expected if one.plan is None), None)
-            # The kubelet must still be busy with an earlier step, whose Allocate publishes this pod's
-            # topology.
+            # An earlier step must still be pending, because this pod's topology is published during that
+            # step's Allocate call.
             return first if first and first.phase is Phase.BOUND and self.state and self.steps else None
         waiting = [one for one in self.waiting if self.gets_turn(one.pod, now)]
         waiting.sort(key=lambda one: (self.unused_turns(one.pod, now), one.deprioritized))
@@ -347,7 +352,8 @@ class Queue:
     def holds_allocate(self, grant: Grant, now: float) -> bool:
         """Return whether to delay the response to this Allocate call.
 
-        That is so if the call ends the last step, and further pods are about to be planned behind it.
+        The response is delayed if the call ends the last planned step, and further pods are about to be
+        planned. Their topology can then still be published before the kubelet continues.
         """
         is_last = len(self.steps) == 1 and self.completes_step(grant) and self.state is not None
         return is_last and (self.state_after is None or bool(self.near_deadline(now)))
@@ -359,7 +365,7 @@ class Queue:
         """
         since = max(entry.since, self.progress_at)
         if entry.phase is Phase.ALLOWED and self.watching:
-            # A stream of other pods must not keep an unused turn open.
+            # If this pod is never bound, the admissions of other pods must not extend its turn forever.
             return min(since + self.timing.arrival_seconds, entry.since + self.timing.admission_seconds)
         arrived = entry.phase is Phase.LISTED or (entry.phase is Phase.BOUND and entry.by_gate)
         return since + (self.timing.admission_seconds if arrived else self.timing.arrival_seconds)

@@ -1,1 +1,1 @@
-"""Locates the devices of pods' ResourceClaims, so that decisions and reports count them."""
+"""Locates the devices of pods' ResourceClaims, so that placement and reports take them into account."""

@@ -1,7 +1,8 @@
 """Converts the entries of ResourceSlices to devices: one for each card, with its NUMA node and PCI path.
 
-A *card* is a physical device, such as a GPU. Its partitions are separate entries that overlap, so all entries
-with the same PCI address or the same counter set become one device.
+A *card* is a physical device, such as a GPU. A ResourceSlice lists each partition of a card as a separate
+entry, and these partitions overlap. So all entries with the same PCI address or the same counter set become
+one device.
 """
 
 from __future__ import annotations
@@ -32,7 +33,11 @@ def cards_of(
     numa_nodes: Collection[int],
     roots: HostRoots,
 ) -> dict[DeviceKey, Card]:
-    """Return the card of each entry. Reads sysfs, which takes precedence over a driver's NUMA attribute."""
+    """Return the card of each entry.
+
+    A card's NUMA node is read from sysfs. The driver's NUMA attribute is used only if sysfs gives no valid
+    NUMA node.
+    """
     places = PciPlaces(roots)
     places.refresh()
     cards: dict[DeviceKey, Card] = {}

@@ -4,8 +4,8 @@ The node's ResourceSlices are watched, and so are DeviceClasses once the node ha
 cannot be selected by node, so each is read by name when its pod appears. One read is enough, because an
 allocation does not change while the pod exists.
 
-PodResources is no substitute: it shows claims only after admission, and not which container uses which
-device.
+The PodResources API cannot replace these reads. It shows a claim only after the pod's admission, and it does
+not show which container uses which device.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ PARALLEL_REQUESTS = 8
 SYSFS_SECONDS = 5.0
 
 ClaimKey = tuple[str, str, str]
-"""(pod UID, namespace, claim name): a name may be reused after its pod is gone."""
+"""(pod UID, namespace, claim name). The UID is needed because a later pod may reuse a claim's name."""
 
 
 class ClaimTracker(Feature):
@@ -113,7 +113,7 @@ class ClaimTracker(Feature):
         return stores | {CLAIMS: self._budget.dropped}
 
     def knows(self, pod: PodKey) -> bool:
-        """Return whether the API server has reported the pod, and so whether it has claims."""
+        """Return whether the API server has reported the pod. Only then is it known if the pod has claims."""
         return pod in self._cluster.specs.pods
 
     async def arrived(self, pods: Collection[PodKey], *, timeout_seconds: float) -> None:
@@ -129,7 +129,8 @@ class ClaimTracker(Feature):
     def after_list(self, state: NodeState) -> None:
         """Record the resources that device plugins serve.
 
-        If a DeviceClass has the same extended resource name, the scheduler prefers the plugin's devices.
+        A DeviceClass may have the same extended resource name as a device plugin. The scheduler then prefers
+        the plugin's devices, so the DRA devices are not counted under that name.
         """
         snapshot = self._node.now.snapshot() if self._cards else None
         states = snapshot.device_states if snapshot else {}
