@@ -13,7 +13,8 @@ from numaplace.daemon.features.dra.objects import DeviceClass, DeviceKey, SliceD
 MAX_ORDERS = 4 * MAX_RESOURCES
 """Bounds the work that computing the fit labels (``core.scheduling.labels``) does on the event loop.
 
-A node with this many device orders already exceeds the limit on labels, so that some are omitted.
+A *device order* is the sorted list of devices that ``first_fit_orders`` returns for one resource name. With
+this many orders, a node already exceeds the limit on labels, and some labels are omitted anyway.
 """
 
 
@@ -24,8 +25,8 @@ def first_fit_orders(
 
     The order follows ``GatherPools`` of the scheduler's allocator. Devices are sorted by driver and pool.
     Within a pool they keep the order of ``entries``, which is by the slice's name and then by the position in
-    the slice. A class that selects partitions or shared devices is left out, because a card that is in use
-    may or may not be able to serve another request.
+    the slice. A class that selects partitions or shared devices is left out. The reason is that their
+    physical device (``Card``), once in use, may or may not be able to serve another request.
     """
     ordered = sorted((entry for entry in entries if not entry.tainted), key=lambda entry: entry.key[:2])
     orders: dict[ResourceName, tuple[ClaimedDevice, ...]] = {}

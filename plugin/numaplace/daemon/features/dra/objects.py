@@ -42,7 +42,7 @@ _EQUALITY = re.compile(
     rf"\s*==\s*(?P<value>{_TEXT}|true|false|-?[0-9]{{1,18}})"
 )
 _DRIVER = ""
-"""The attribute name under which a device's driver is stored, so that selectors treat it like any other."""
+"""The attribute name under which a device's driver is stored, as if the driver were an attribute."""
 
 
 class _Meta(msgspec.Struct):
@@ -153,7 +153,8 @@ class SliceDevice:
 
     - ``digests`` has a hash of each attribute. That is enough, because only selectors that test for equality
       are supported.
-    - ``addresses`` and ``numa_nodes`` are the values of the matching attributes, the most reliable first.
+    - ``addresses`` and ``numa_nodes`` are the values of the attributes that give a PCI address or a NUMA
+      node. The value of the most reliable attribute comes first.
     - ``counter_set`` is the first counter set that the device consumes.
     - ``shared`` is true if the device can be allocated to several claims.
     """
@@ -265,7 +266,11 @@ def _read_device(device: _Device, driver: str, pool: str) -> SliceDevice:
 
 
 def _read_class(text: msgspec.Raw) -> DeviceClass:
-    """Read selectors that are equalities joined by ``&&``, as in vendors' classes. This is no CEL parser."""
+    """Decode a DeviceClass.
+
+    This is not a full CEL parser. It supports only equality tests joined by ``&&``, which is the form that
+    vendors' classes use. An example is ``device.driver == "gpu.nvidia.com"``.
+    """
     found = decode(text, _Class)
     name, resource = found.metadata.name, found.spec.extended_resource_name
     conditions = []

@@ -1,7 +1,7 @@
 """Reports the devices that pods have claimed through DRA.
 
-Without an API server, the devices cannot be located. The report then says, for the claims that PodResources
-lists, that their NUMA nodes are unknown.
+Without an API server, the devices cannot be located. The kubelet's PodResources API still lists the claims,
+and the report then says that the NUMA nodes of their devices are unknown.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Sends an Event with the NUMA nodes and the reason for each placed container."""
+"""Sends Events that say on which NUMA nodes a container's devices are, and why they were chosen."""

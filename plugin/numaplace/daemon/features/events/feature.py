@@ -30,13 +30,13 @@ class Steering(Protocol):
 
 
 class Relay(Protocol):
-    """Names the resources whose devices numaplace is configured to choose but does not, with the reasons."""
+    """Names each resource for which numaplace should choose the devices but cannot, and gives the reason."""
 
     def not_chosen(self) -> Mapping[ResourceName, str]: ...
 
 
 class EventsFeature(Feature):
-    """Sends the placement Events, and runs the sender through which the other features send theirs."""
+    """Sends the placement Events, and runs the Event sender that all features share."""
 
     def __init__(
         self, services: NodeServices, *, cluster: Cluster, steering: Steering, relay: Relay | None
@@ -72,8 +72,8 @@ class EventsFeature(Feature):
             return
         if view.nri:
             ours.add(CPU)
-        # As in the ``report`` command, CPUs from NRI and devices from DRA claims count when deciding whether
-        # a container is split across NUMA nodes.
+        # To decide whether a container is split across NUMA nodes, also count the CPUs that the NRI plugin
+        # has assigned and the devices of DRA claims. The ``report`` command does the same.
         snapshot, kinds = view.with_claims(state.claims).snapshot, kinds_of(view.located)
         joined = {pod.key: pod for pod in snapshot.pods}
         not_chosen = self._relay.not_chosen() if self._relay else {}

@@ -85,10 +85,12 @@ def notes_of(
 ) -> Iterator[Note]:
     """Yield the Events of a pod's containers.
 
-    A container gets an Event if it has devices of the resources ``ours``, which numaplace serves. It also
-    gets an Event if it has any devices and is *split*, that is, spans more NUMA nodes than it needs.
-    ``not_chosen`` has the resources whose devices numaplace should have chosen but did not, with the reasons.
-    A container with such devices gets a warning.
+    A container gets an Event in each of these cases:
+
+    - It has devices of a resource in ``ours``. Those are the resources that numaplace serves.
+    - It has any devices and is *split*: it spans more NUMA nodes than it needs. The Event is a warning.
+    - It has devices of a resource in ``not_chosen``. numaplace should have chosen those devices but did not,
+      and ``not_chosen`` gives the reason. The Event is a warning.
     """
     ours = set(ours).difference(not_chosen)
     by_container = {split.container.name: split for split in splits}
@@ -160,7 +162,10 @@ def _blocks(container: ContainerUse) -> list[DeviceBlock]:
 
 
 def _masks(block: DeviceBlock, snapshot: Snapshot) -> list[int]:
-    """Return the devices' known NUMA masks. They come from the snapshot, because a List may lack them."""
+    """Return the devices' known NUMA masks.
+
+    The masks come from the snapshot, because a PodResources List may omit the NUMA nodes of a device.
+    """
     states = snapshot.devices(block.resource)
     return [state.mask for one in block.ids if (state := states.get(one)) is not None and state.mask]
 

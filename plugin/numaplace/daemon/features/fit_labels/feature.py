@@ -1,8 +1,11 @@
 """Keeps the Node's fit labels up to date, and removes them when the daemon stops serving the node.
 
 The *fit labels* tell the scheduler which requests the node can still align (``core.scheduling.labels``). The
-scheduler uses the labels that it last saw, so a change is written at once. A pod that the kubelet has not
-listed yet is counted by its spec. Further changes within a second are merged into one write.
+scheduler uses the labels that it last saw, so a change is written at once. Further changes within a second
+are merged into one write.
+
+A new pod may be missing from the kubelet's PodResources List. Until it appears there, the requests in its
+spec count as used.
 """
 
 from __future__ import annotations
@@ -37,7 +40,10 @@ _ADVICE = "allow get and patch of nodes, as the chart does with a goal, or set c
 
 
 class Gate(Protocol):
-    """The webhook for bindings. ``on_allowed`` is called with each allowed pod and its planned NUMA nodes."""
+    """The admission webhook that allows or denies the binding of a pod to this node.
+
+    ``on_allowed`` is called with each allowed pod and the NUMA nodes that are planned for it.
+    """
 
     @property
     def on_allowed(self) -> Subscribers[[Pod, tuple[int, ...]]]: ...
@@ -61,7 +67,7 @@ class LabelTimes:
 
 
 class FitLabelsFeature(Feature):
-    """Writes the labels while the node is served, and reports them on its endpoint."""
+    """Writes the labels while this daemon serves the node, and reports them over HTTP."""
 
     def __init__(self, services: NodeServices, *, cluster: Cluster, gate: Gate) -> None:
         super().__init__(services)

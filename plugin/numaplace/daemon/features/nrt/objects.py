@@ -27,7 +27,10 @@ MANAGER = "numaplace"
 """numaplace's name in ``managedFields``. The API server takes it from the start of the user agent."""
 
 WRITTEN_AT = "numaplace.io/written-at"
-"""An annotation that makes each write a change, so that the scheduler retries unschedulable pods."""
+"""An annotation with the time of the last write.
+
+It ensures that every write changes the object. A change makes the scheduler retry unschedulable pods.
+"""
 
 OTHER_PRODUCER = "OTHER_PRODUCER"
 """The ``PeerError.code`` if another client writes the object. The error's text is that client's name."""
@@ -164,7 +167,8 @@ class NodeResourceTopology:
     async def _find_owner(self) -> None:
         """Read the UID of the Node that is to own the object.
 
-        If the Node has been deleted, its old UID is kept, so that a newly created object is deleted as well.
+        If the Node has been deleted, its old UID is kept. If numaplace then creates the object again, the
+        object's owner does not exist, so the garbage collector deletes the object.
         """
         if self.find_node_uid is None:
             return

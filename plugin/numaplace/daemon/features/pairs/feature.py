@@ -4,7 +4,8 @@ It does not matter whether a plugin registers with numaplace or with the kubelet
 are found from the device ids.
 
 The *kind* says whether the devices are GPUs, NICs or neither. A *PCI path* is the chain of bridges that leads
-to a device. ``core.model.located`` describes the resulting *classification* of a resource.
+to a device. A resource's kind and its devices' PCI paths together are its *classification*
+(``core.model.located``).
 """
 
 from __future__ import annotations
@@ -32,7 +33,10 @@ from numaplace.daemon.resources.sources import roots_of
 from numaplace.util.threads import in_thread_until_done
 
 LIMIT_SECONDS = 5.0
-"""A lookup takes milliseconds of CPU time. After this time it is reported as late, and retried."""
+"""A lookup of PCI paths that takes longer than this is reported as late, and retried.
+
+A lookup normally needs only milliseconds of CPU time.
+"""
 
 _T = TypeVar("_T")
 
@@ -70,7 +74,7 @@ class PairsFeature(Feature):
         self._note_changes()
 
     async def classified(self) -> None:
-        """Return when the host has been read for all known devices. The caller must set a timeout."""
+        """Wait until the kinds and PCI paths of all known devices were looked up. This has no timeout."""
         self._note_changes()
         await self._is_current.wait()
 
@@ -104,7 +108,7 @@ class PairsFeature(Feature):
         located = await self._look_up(partial(_locate, self._roots, described, directories))
         if described != _without_pci_paths(self._node_state.now):
             # The devices have changed during the lookup. Discard the result, which would overwrite the
-            # positions of the new devices.
+            # PCI paths of the new devices.
             self._due.set()
             return
         self._known = described

@@ -16,9 +16,10 @@ from numaplace.util.threads import in_thread
 
 
 async def other_cpus(containers: Iterable[Running], *, sysfs: Path, all_cpus: str) -> Mapping[str, str]:
-    """Return the actual CPUs of each container whose cgroup differs from the intended cpuset, by its id.
+    """Find the containers whose cgroup does not have the intended cpuset.
 
-    Containers whose cgroup cannot be read are skipped.
+    The result maps the id of each such container to its actual CPUs. Containers whose cgroup cannot be read
+    are skipped.
     """
     wanted = [
         (running.id, running.container.cgroups_path, running.cpus or all_cpus) for running in containers

@@ -62,10 +62,10 @@ def _read_cgroups(sysfs: Path, containers: Sequence[Container]) -> ReportedConta
 def _with_cgroup_limits(container: Container, now: Limits) -> Resources:
     """Return a container's resources, updated from its cgroup.
 
-    The kernel does not store the CPU shares exactly, so they are derived from the CPU limit. If the CPU
-    request equalled the limit when the container was created, it still does, because a resize cannot change a
-    pod's QoS class. If the CFS quota was removed because the container has exclusive CPUs, the limit is the
-    number of those CPUs.
+    The kernel does not store the CPU shares exactly, so they are derived from the CPU limit. That is done
+    only if the CPU request equalled the limit when the container was created. The two are then still equal,
+    because a resize cannot change a pod's QoS class. If the CFS quota was removed because the container has
+    exclusive CPUs, the limit is the number of those CPUs.
     """
     created = container.resources
     shares, quota, period = created.cpu_shares, now.cpu_quota, now.cpu_period
@@ -90,11 +90,11 @@ def is_partitioned(pod: Pod) -> bool:
 
 
 def since_creation(reported: ReportedContainers) -> list[Container]:
-    """Return all containers, with a best guess of the exclusive CPUs of those whose cgroup is unreadable.
+    """Return all containers, with a guess of the exclusive CPUs wherever the cgroup is unreadable.
 
-    Such a container may have released CPUs since its creation, and newer containers may have got them. So it
-    keeps one of its original CPUs only if no other container is known to have that CPU now, and no newer
-    container was created with it.
+    If a container's cgroup is unreadable, only the CPUs that it was created with are known. It may have
+    released some of them since, and newer containers may have got them. So the guess omits each CPU that
+    another container is known to have now, and each CPU that a newer container was created with.
     """
     found = list(reported.now)
     taken = frozenset[int]().union(

@@ -46,7 +46,7 @@ START_SECONDS = 2.0
 
 
 class Lists(Protocol):
-    """The calls to the PodResources poller. Each raises ``PeerError`` if it fails."""
+    """The PodResources poller. ``live`` requests a new List, and raises ``PeerError`` if that fails."""
 
     def live(self, *, timeout_seconds: float) -> Awaitable[Observation]: ...
 
@@ -85,7 +85,7 @@ class DeviceNodes:
         self._claims = claims
 
     async def ready(self) -> None:
-        """Wait until the devices of running containers are known, or until that has failed."""
+        """Wait until the devices of running containers are known, or until reading them has failed."""
         await self._node.first_list.wait()
         if self._claims is not None:
             await self._claims.started(timeout_seconds=START_SECONDS)
@@ -98,7 +98,8 @@ class DeviceNodes:
         """
         is_listed = False
         with suppress(TimeoutError):
-            # Not ``patient_timeout``: the runtime's deadline also runs while the daemon waits for a CPU.
+            # ``util.patience.patient_timeout`` would not count the time in which the daemon waits for a CPU.
+            # The runtime's deadline does count that time, so a plain timeout is used.
             async with asyncio.timeout(LIST_SECONDS):
                 is_listed = await self._list(
                     always=always or any(self._may_have_foreign(pod) for pod, _ in containers)
@@ -134,7 +135,10 @@ class DeviceNodes:
         return tuple(device.mask for name in names for device in devices[name].values())
 
     def has_unlocated_claims(self, pod: Pod) -> bool:
-        """Return whether the pod has claimed devices that ``of`` and ``for_plan`` do not include."""
+        """Return whether the pod has claimed devices that could not be located.
+
+        The methods ``of`` and ``for_plan`` omit those devices.
+        """
         key, state = (pod.namespace, pod.name), self._node.now
         if key in state.claims.pods:
             return bool(self._claimed(key, pod.uid).problem)
@@ -173,7 +177,8 @@ class DeviceNodes:
     def _fixed(self, resource: ResourceName, held: Mapping[DeviceId, Device]) -> ResourceDevices:
         """Return the devices of a resource that numaplace does not serve.
 
-        Devices that the pod does not hold are included, because they decide which NUMA masks are preferred.
+        Devices that the pod does not hold are included too. As in the Topology Manager, all devices of a
+        resource together determine which NUMA masks count as preferred.
         """
         state = self._node.now
         snapshot = state.snapshot()

@@ -1,11 +1,11 @@
 """NRI mode ``exclusive``: numaplace is the node's CPU manager, and with ``nri.memory`` its memory manager.
 
-The managers are ports of the kubelet's (``core.managers``). Containers with whole CPUs in Guaranteed pods get
-exclusive ones, and all others run in the shared pool.
+Both managers are Python ports of the kubelet's managers (``core.managers``). A container of a Guaranteed pod
+that requests whole CPUs gets exclusive CPUs. All other containers run in the shared pool.
 
-The *ledger* records each container's *holding*: its exclusive CPUs and its memory. Each event of the runtime
-changes the ledger (``holdings``), and the response has the updates that make the containers match it
-(``running``).
+The *ledger* records each container's *holding*: its exclusive CPUs and its memory. Each event of the
+container runtime changes the ledger (see the module ``holdings``). The response to the event carries the
+updates that make the containers' cpusets match the ledger (see the module ``running``).
 """
 
 from __future__ import annotations
@@ -57,18 +57,22 @@ SPEC_SECONDS = 0.2
 SYNCHRONIZE_SECONDS = 0.8
 """The time budget of NRI's Synchronize call.
 
-Once it is used up, the remaining containers get their CPUs without a full plan (``core.pinning.plan``).
+Normally a *plan* chooses the CPUs and memory of all of a pod's containers together (``core.pinning.plan``).
+Once the budget is used up, the remaining containers get only their CPUs, without a plan.
 """
 TICK_SECONDS = 0.5
 LIST_OFTEN_SECONDS = 10.0
-"""For this long after a pod's last process has exited, each tick requests a PodResources List."""
+"""For this long after a pod's last process has exited, PodResources is listed every ``TICK_SECONDS``."""
 VERIFY_SECONDS = 5.0
 """The interval at which updated containers' cgroups are read, and lost updates are sent again."""
 READ_SECONDS = 5.0
 
 
 class ExclusiveCpus(Plugin):
-    """The NRI plugin. The runtime's calls do not overlap, but ``reconcile`` runs between their awaits.
+    """The NRI plugin of mode ``exclusive``.
+
+    The runtime's calls never overlap each other. But ``reconcile`` can run whenever one of those calls
+    awaits.
 
     ``sysfs`` is the path of the host's sysfs. While ``others_pin`` returns a reason, the kubelet manages
     cpusets and this plugin changes nothing. ``required`` is the setting ``nri.requireExclusiveCPUs``.
@@ -121,7 +125,7 @@ class ExclusiveCpus(Plugin):
     def containers(self) -> Sequence[PinnedContainer]:
         """The containers that have exclusive CPUs or bound memory, or share the CPUs near their devices.
 
-        Containers that hold resources while they wait for a start are included.
+        A container that holds CPUs or memory while it waits to be started is included.
         """
         sandbox_of = self.holdings.lives.sandbox_of
         beside = self._running.beside(self._effective())
@@ -219,8 +223,9 @@ class ExclusiveCpus(Plugin):
         finally:
             running.frozen = False
         if self._starts.is_given_up(running.key) and not running.cpus:
-            # This container has repeatedly failed to start. If the kernel rejects a cpuset, a start fails,
-            # whereas a running container survives the failed update. So the cpuset is sent after the start.
+            # This container has repeatedly failed to start, perhaps because the kernel rejects its cpuset. A
+            # rejected cpuset makes a start fail, but does not harm a running container. So the cpuset is sent
+            # only after the container has started.
             running.frozen = True
         elif running.cpus:
             # Another numaplace daemon has set this cpuset. The next update corrects it.
@@ -442,8 +447,9 @@ class ExclusiveCpus(Plugin):
             self._list_often_until_seconds = self._clock() + LIST_OFTEN_SECONDS
 
     def _spec(self, pod: Pod, container: Container) -> requested.Pod:
-        # A resize can give a container the same CPU shares as its pod. If it has exclusive CPUs, that must
-        # not be taken for a sign of pod-level resources.
+        # If a container has the same CPU shares as its pod, ``spec_of`` may conclude that the pod has
+        # pod-level resources. But a resize can also make the shares equal. So for a container that already
+        # has exclusive CPUs, ``listed`` is left empty, which prevents that conclusion.
         holding = self.ledger.of(PodUid(pod.uid), container.name) or annotated(pod, container)
         listed = (
             () if holding and holding.cpu_bits else self.holdings.listed_containers((pod.namespace, pod.name))
@@ -503,7 +509,7 @@ class ExclusiveCpus(Plugin):
     # Cpusets.
 
     def _effective(self) -> Ledger:
-        """Return the ledger that cpusets follow.
+        """Return the ledger from which the containers' cpusets are computed.
 
         If the runtime does not accept unsolicited updates, numaplace cannot widen the shared pool when a pod
         ends. So as soon as a pod has no container left, its CPUs are lent to the shared pool. They stay

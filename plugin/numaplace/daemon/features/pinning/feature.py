@@ -41,7 +41,10 @@ LONGEST_PAUSE_SECONDS = 30.0
 CONNECT_SECONDS = 3.0
 """How long the first registration of devices waits for the container runtime."""
 LOOKUP_SECONDS = 0.5
-"""The part of ``CONNECT_SECONDS`` for reading the kubelet's configz. It is enough on a responsive network."""
+"""How long the first registration of devices waits for the kubelet's configz endpoint.
+
+This wait is a part of ``CONNECT_SECONDS``. It is long enough unless the network is slow.
+"""
 KUBELET_SECONDS = 15.0
 """The interval for checking whether the kubelet pins CPUs. A change counts after two checks in a row."""
 
@@ -57,7 +60,10 @@ class Pinner(Plugin, Protocol):
 
 
 class PinningFeature(Feature):
-    """Runs the NRI plugin of ``nri.mode`` while the node is served. ``claims`` locates DRA's devices."""
+    """Runs the NRI plugin that ``nri.mode`` selects, while this daemon serves the node.
+
+    ``claims`` finds the devices that pods have claimed through DRA.
+    """
 
     def __init__(
         self, services: NodeServices, *, claims: ClaimSource | None, variables: Environment | None
@@ -91,10 +97,11 @@ class PinningFeature(Feature):
             yield InactiveFeature("nri", trouble)
 
     async def _read_kubelet(self) -> None:
-        """Wait for the kubelet's settings, without which reserved CPUs could become exclusive.
+        """Wait for the kubelet's settings, which name the reserved CPUs.
 
-        The kubelet's configuration file is used until configz responds. The first registration of devices
-        does not wait for a slow network.
+        Without the settings, numaplace could give a reserved CPU to a container. The kubelet's configuration
+        file is used until configz responds. The first registration of devices does not wait for a slow
+        network.
         """
         if self._kubelet is None:
             with suppress(TimeoutError):
@@ -126,7 +133,7 @@ class PinningFeature(Feature):
             host = await self._wait_for_host_change(host)
 
     async def until_connected(self) -> None:
-        """Wait until new containers are pinned from their start, for ``CONNECT_SECONDS`` at most."""
+        """Wait at most ``CONNECT_SECONDS`` for the NRI connection, so that new containers start pinned."""
         with suppress(TimeoutError):
             async with asyncio.timeout(CONNECT_SECONDS):
                 await self._report.settled.wait()

@@ -1,8 +1,10 @@
 """Mode ``follow``: pins containers to the NUMA nodes of their devices, and leaves other containers alone.
 
-``core.pinning.follow`` decides. This module applies its decisions to the events of the container runtime. The
-mode is set by ``nri.mode``. In the mode ``exclusive``, which may have run before, numaplace is the node's CPU
-manager.
+``core.pinning.follow`` decides. This module applies its decisions to the events of the container runtime.
+
+The setting ``nri.mode`` selects the mode. In the other mode, ``exclusive``, numaplace is the node's CPU
+manager. If the setting was changed, running containers may still have the cpusets that mode ``exclusive``
+gave them.
 """
 
 from __future__ import annotations
@@ -93,7 +95,7 @@ class FollowDevices(Plugin):
     async def synchronize(
         self, runtime: Runtime, pods: Sequence[Pod], containers: Sequence[Container]
     ) -> Sequence[Update]:
-        """Pin the containers that started without numaplace, if they fit beside those already pinned."""
+        """Pin the containers that started without numaplace, if their devices' NUMA nodes have capacity."""
         reported = await as_they_run(runtime, containers, sysfs=self._sysfs)
         found = with_their_pods(pods, (*reported.now, *reported.old))
         await self._devices.refresh([(pod, one.name) for pod, one in found], always=True)
@@ -110,7 +112,8 @@ class FollowDevices(Plugin):
             elif ANNOTATION in container.annotations and container.resources.cpus:
                 # The container still has the shared pool of mode ``exclusive``. Give it all CPUs again.
                 updates.append(Update(container.id, ranges(self._host.all_cpus)))
-        # A container that loses the exclusive CPUs that mode ``exclusive`` gave it gets its CFS quota back.
+        # Mode ``exclusive`` removes the CFS quota of a container with exclusive CPUs. Restore the quota if
+        # the container now loses those CPUs.
         lifted = {one.id: limit_quota(one.resources) for _, one in found if one.resources.cpu_quota < 0}
         return [
             Update(update.container_id, update.cpus, update.mems, lifted.get(update.container_id, 0))
@@ -120,11 +123,12 @@ class FollowDevices(Plugin):
         ]
 
     def _with_ownership(self, found: Sequence[tuple[Pod, Container]]) -> list[tuple[Pod, Container]]:
-        """Return the containers, with numaplace's annotation on exactly those whose cpuset it has set.
+        """Return the containers, each with numaplace's annotation only if numaplace has set its cpuset.
 
-        Mode ``exclusive`` also sets cpusets through updates, which leave no annotation. So if any container
-        shows that mode ``exclusive`` ran last, every cpuset counts as numaplace's, unless its annotation
-        marks it as *foreign*, that is, as set by another component.
+        The annotations that the runtime reports are incomplete: mode ``exclusive`` also sets cpusets through
+        updates, and an update leaves no annotation. So if any container shows that mode ``exclusive`` ran
+        last, numaplace assumes that it has also set the cpusets that have no annotation. A cpuset whose
+        annotation says *foreign* was set by another component.
         """
         kubelet_pins = self._kubelet_pins()
         after_exclusive = any(self._shows_exclusive_mode(*pair) for pair in found)

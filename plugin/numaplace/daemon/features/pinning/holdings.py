@@ -49,7 +49,7 @@ from numaplace.util.errors import PodRefusedError
 
 BY_CPU = "because it requests whole CPUs"
 PLAN_SECONDS = 0.15
-"""The deadline of a plan that the container runtime or the webhook for pods' bindings waits for."""
+"""The time limit for a plan while the container runtime, or the webhook for pod bindings, is waiting."""
 
 
 class Holdings:
@@ -78,7 +78,7 @@ class Holdings:
 
     @property
     def view(self) -> NodeView:
-        """The ledger for reports; rebuilt only after the ledger has changed."""
+        """The ledger in the form that reports use. It is rebuilt only after the ledger has changed."""
         self.release_ended()
         if self._view is None or self._view[0] is not self.ledger:
             self._view = self.ledger, ledger_view(self.allocator, self.ledger, self.lives.names)
@@ -263,9 +263,9 @@ class Holdings:
             self.note_late(running, "started without its exclusive CPUs, and was moved to them while it ran")
 
     def reserve_for_stopped(self, pods: Sequence[Pod], *, until_seconds: float) -> None:
-        """Reserve CPUs and memory for containers of active pods that wait for a start.
+        """Reserve CPUs and memory for the containers that are waiting to be started or restarted.
 
-        The runtime does not list such containers.
+        The runtime does not list these containers, so they are taken from the specs of the active pods.
         """
         listed, specs = self._node.now.listed.entries, self._pods.specs
         uids: dict[PodKey, set[str]] = {}
@@ -303,7 +303,7 @@ class Holdings:
     def _assign(self, pod: Pod, spec: requested.Pod, name: str, *, until_seconds: float) -> Sequence[str]:
         """Assign a container's CPUs and memory, and reserve those of the pod's later containers.
 
-        Return a description of each resource that it could not get.
+        Return a description of each resource that the container could not get.
         """
         self.lives.holds(pod)
         devices, held = self._devices.for_plan(spec)

@@ -47,7 +47,10 @@ def _read(config: Config) -> tuple[Machine, bool]:
 
 
 async def read_allocator(config: Config, state: HostState) -> Allocator:
-    """Return the allocator of ``nri.mode: exclusive``; ``InputError`` if the settings do not fit the node."""
+    """Return the allocator of CPUs and memory for ``nri.mode: exclusive``.
+
+    Raises ``InputError`` if the settings are invalid for this node.
+    """
     host, settings = config.host, placement_settings(config)
     cpus = await in_thread(partial(read_cpu_topology, host.sysfs, procfs=host.procfs), name="CPU topology")
     if state.reserved_cpus:

@@ -44,10 +44,10 @@ class PodLives:
 
     A pod without a running process has ended in any of these cases:
 
-    - A PodResources List that is newer than the pod does not show it.
+    - The pod is missing from a PodResources List that was taken after the pod was first tracked.
     - A later pod has the same name. A List shows no UIDs, so it cannot reveal this case.
-    - Its sandbox has stopped, and no spec says that it is active. This case is needed because kubelets before
-      1.34 also list terminated pods.
+    - Its sandbox has stopped, and the pod is not among the known specs of active pods. This case is needed
+      because kubelets before 1.34 also list terminated pods.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -76,14 +76,18 @@ class PodLives:
         self._lives[uid] = _Life(key, known.since_seconds if known else self._clock(), sandbox)
 
     def holds(self, sandbox: Pod) -> None:
-        """Track a pod that gets CPUs or memory. It may have been dropped while its container was created."""
+        """Make sure that a pod is tracked when it gets CPUs or memory.
+
+        ``take_ended`` may have forgotten the pod while its container was being created.
+        """
         if (uid := PodUid(sandbox.uid)) not in self._lives:
             self._lives[uid] = _Life((sandbox.namespace, sandbox.name), self._clock(), sandbox)
 
     def _supersede(self, uid: PodUid, key: PodKey) -> None:
         """Record the current UID of a pod name, and mark the previous pod of that name as superseded.
 
-        A static pod is planned under its mirror pod's UID, so its own UID later supersedes that one.
+        A static pod is planned under the UID of its mirror pod. The runtime later reports the static pod's
+        own UID, which then supersedes the mirror pod's UID.
         """
         if (former := self._latest.get(key, uid)) != uid:
             self._lives[former].superseded = True
@@ -95,7 +99,10 @@ class PodLives:
             life.stopped = True
 
     def keep_sandboxes(self, ids: Collection[str]) -> None:
-        """Mark all sandboxes but these as stopped, after a disconnection in which events were missed."""
+        """Mark every sandbox that is not in ``ids`` as stopped.
+
+        This is needed after a reconnection to the runtime, because events may have been missed.
+        """
         for life in self._lives.values():
             life.stopped |= life.sandbox is not None and life.sandbox.id not in ids
 
@@ -119,7 +126,9 @@ class PodLives:
                 is_over = (unlisted and is_complete) or known_spec(life.sandbox, specs()) is None
             else:
                 is_over = unlisted and is_complete
-            # A force-deleted pod can still create a container, or be listed, after its successor.
+            # A force-deleted pod can still create a container, or be reported, after a new pod has taken its
+            # name. The new pod is then wrongly marked as superseded, so the spec decides which UID is
+            # current.
             spec = specs().pods.get(life.key) if life.superseded and life.sandbox else None
             if is_over or (life.superseded and (spec is None or spec.uid != uid)):
                 ended.add(uid)

@@ -49,10 +49,10 @@ class PinnedContainer:
 
 
 class NriReport:
-    """Logs and counts the events of the NRI connection (``Observer``) and of the plugin.
+    """Logs and counts what happens on the NRI connection and in the NRI plugin.
 
-    ``runtime`` is the connected container runtime. If no runtime is connected, ``trouble`` says why. ``send``
-    queues an Event.
+    It implements the connection's ``Observer``. ``runtime`` is the connected container runtime. If no runtime
+    is connected, ``trouble`` says why. ``send`` queues an Event.
     """
 
     def __init__(

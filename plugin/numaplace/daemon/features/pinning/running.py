@@ -32,10 +32,11 @@ class Running:
       empty cpuset means that none is set.
     - ``container`` has the limits that the kubelet has set.
     - ``frozen`` suspends updates for the container.
-    - ``degraded`` describes each way in which it lacks what its spec entitles it to.
-    - ``follows`` is set if it has devices on known NUMA nodes. It has their masks and the CPU request.
-    - ``first_bits`` is a bit set of the exclusive CPUs that it was created with. If those are not known, it
-      has the first exclusive CPUs that numaplace saw it with.
+    - ``degraded`` describes each shortfall in the container's pinning, such as missing exclusive CPUs.
+    - ``follows`` is set if the container has devices on known NUMA nodes. The value is a pair: the NUMA masks
+      of those devices, and the container's CPU request in millicores.
+    - ``first_bits`` is a bit set of the exclusive CPUs that the container was created with. If those are not
+      known, the first exclusive CPUs that numaplace saw for the container are used instead.
     """
 
     id: str
@@ -119,7 +120,10 @@ class RunningContainers:
         return running
 
     def beside(self, ledger: Ledger) -> Mapping[ContainerKey, int]:
-        """Return the CPUs of each container that runs only on the shared CPUs of its devices' NUMA nodes."""
+        """Return the CPUs of each container that is restricted to a part of the shared pool.
+
+        That part consists of the shared CPUs on the NUMA nodes of the container's devices.
+        """
         followers = {running.key: running.follows for running in self.by_id.values() if running.follows}
         return shared_beside(self.allocator, ledger, followers)
 
@@ -163,9 +167,9 @@ class RunningContainers:
 def _quota(running: Running, holding: Holding | None) -> int:
     """Return the CFS quota to set; 0 for no change.
 
-    The quota is removed while the container's exclusive CPUs enforce the same limit
-    (``DisableCPUQuotaWithExclusiveCPUs``). The kubelet would also remove the quota of the pod's cgroup, but
-    NRI cannot do that.
+    The quota is removed if the container's CPU limit equals the number of its exclusive CPUs, because the
+    cpuset then enforces the limit (``DisableCPUQuotaWithExclusiveCPUs``). The kubelet would also remove the
+    quota of the pod's cgroup, but NRI cannot do that.
     """
     resources = running.container.resources
     quota = limit_quota(resources)

@@ -38,9 +38,12 @@ def known_spec(pod: Pod, specs: Specs) -> requested.Pod | None:
 def spec_of(pod: Pod, container: Container, specs: Specs, *, listed: Collection[str] = ()) -> requested.Pod:
     """Return the pod's spec with the runtime's UID, and with the container's current resources.
 
-    If no spec is known, the result has only this container, derived from its cgroup settings. ``listed`` are
-    the names of the pod's containers in PodResources, which reveal pod-level resources. A container that is
-    missing from a known spec is ephemeral, and gets no exclusive resources.
+    If no spec is known, the result has only this container, derived from its cgroup settings. A container
+    that is missing from a known spec is ephemeral, and gets no exclusive resources.
+
+    ``listed`` are the names of the pod's containers in PodResources. They are used to detect pod-level
+    resources: the pod has them if it has several containers, and this container has all of the pod's CPU
+    shares.
     """
     uid, known = PodUid(pod.uid), known_spec(pod, specs)
     if known is not None and any(one.name == container.name for one in known.in_order):
@@ -128,7 +131,10 @@ def after_update(previous: Resources, changes: Resources) -> Resources:
 
 
 def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requested.Pod:
-    """Return the pod with a limit for each device resource that a container holds and its spec lacks."""
+    """Return the spec with the missing device limits added.
+
+    For example, if a container holds two GPUs and its spec names no GPUs, it gets a limit of two GPUs.
+    """
     if not any(held.values()):
         return spec
 
@@ -146,7 +152,8 @@ def with_devices(spec: requested.Pod, held: Mapping[str, IdsByResource]) -> requ
 def annotated(pod: Pod, container: Container) -> Holding | None:
     """Return the CPUs and memory that numaplace's annotation records for the container.
 
-    An annotation that equals the pod's is ignored: the pod's author wrote it, and CRI-O copied it.
+    The annotation is ignored if the pod has the same annotation with the same value. In that case the pod's
+    author wrote it, and CRI-O copied it to the container.
     """
     text = container.annotations.get(ANNOTATION, "")
     return from_annotation(text) if text and text != pod.annotations.get(ANNOTATION) else None

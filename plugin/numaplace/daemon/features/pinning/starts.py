@@ -19,11 +19,13 @@ _NEVER_RAN = (ContainerState.UNKNOWN, ContainerState.CREATED)
 
 
 class FailedStarts:
-    """Counts failed starts, which must be inferred: the runtime does not report a rejected cpuset.
+    """Counts each container's failed starts.
 
-    containerd keeps the failed container. There, the sign of a failed start is that the container is
-    recreated without having ended. CRI-O undoes the creation. There, the sign is that the container ends
-    without having run.
+    The runtime does not report a rejected cpuset, so a failed start must be inferred:
+
+    - containerd keeps the failed container. A start has failed if the container is recreated without having
+      ended.
+    - CRI-O undoes the creation. A start has failed if the container ends without having run.
     """
 
     def __init__(self) -> None:

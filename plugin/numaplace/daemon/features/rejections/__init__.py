@@ -1,1 +1,1 @@
-"""Reports the cause of each pod that the kubelet rejects, in an Event and on ``/rejections``."""
+"""Reports why the kubelet has rejected a pod, in an Event and on ``/rejections``."""

@@ -1,4 +1,4 @@
-"""Sends a Warning Event with the cause for each pod that the kubelet rejects.
+"""Sends a Warning Event for each pod that the kubelet rejects. The Event gives the cause.
 
 It also records the cause for the ``explain`` command.
 """
@@ -35,9 +35,9 @@ MAX_REMEMBERED = 1024
 LIST_SECONDS = 5.0
 SEARCH_SECONDS = 3.0
 PAUSE_SECONDS = 0.2
-"""The pause between two PodResources Lists for rejected pods.
+"""The pause between two PodResources List calls that are made to explain rejected pods.
 
-The kubelet limits the rate of List calls, and the pause leaves enough of them for placement decisions.
+The kubelet limits the rate of List calls. The pause leaves enough of those calls for placement decisions.
 """
 
 
@@ -151,8 +151,8 @@ class RejectionsFeature(Feature):
 def _finding(cause: Cause, reason: str) -> tuple[RejectionResult, str]:
     """Return the result and the Event's text.
 
-    The cause that numaplace's model of the kubelet finds is reported only if the model rejects the pod for
-    the same reason as the kubelet.
+    ``cause`` comes from numaplace's model of the kubelet, and ``reason`` comes from the real kubelet. The
+    cause is reported only if the model rejects the pod for the same reason.
     """
     if cause.prediction is None:
         return RejectionResult.UNKNOWN, summary(cause)

@@ -1,11 +1,11 @@
-"""The *relay*: puts numaplace between the kubelet and vendors' device plugins, so that it chooses devices.
+"""The *relay*: puts numaplace between the kubelet and vendors' device plugins, to choose pods' devices.
 
 A plugin is connected in one of two ways:
 
 - A *redirected* plugin registers with numaplace instead of the kubelet. numaplace reads its device list, and
-  serves the resource to the kubelet (``relayed``).
+  serves the resource to the kubelet (see the module ``relayed``).
 - An *attached* plugin registers with the kubelet as usual. numaplace then registers the same resource as a
-  newer endpoint, and so gets the kubelet's calls (``attach``).
+  newer endpoint, and so gets the kubelet's calls (see the package ``attach``).
 
-In both cases, numaplace forwards Allocate to the plugin. Start reading at ``relay``.
+In both cases, numaplace forwards Allocate to the plugin. Start reading at the module ``relay``.
 """

@@ -3,8 +3,9 @@
 ``core.placement.bridges`` chooses the requests. They are sent only while no pod waits for the plugin.
 
 NVIDIA's plugin crashes on a request for several GPUs if only one GPU of a pair reports their link
-(NVIDIA/k8s-device-plugin#448), although it serves pods with one GPU. So the first failure stops these calls
-permanently. An empty file records that, because both the plugin and the daemon may restart.
+(NVIDIA/k8s-device-plugin#448), although it serves pods with one GPU. So after the first failed call,
+numaplace permanently stops asking about bridges. It records the failure in an empty file, so that the calls
+stay off after a restart of the plugin or the daemon.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from numaplace.util.threads import in_thread
 
 RECORD = "bridges-failed"
 RETRY_SECONDS = 1.0
-"""The pause before the next attempt, if a pod was under admission."""
+"""The pause before the next attempt, if a pod was being admitted."""
 LIST_SECONDS = 5.0
 
 _TROUBLE = "has failed a call about NVLink bridges"
@@ -114,7 +115,7 @@ class BridgeLearner:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _is_idle(self, name: ResourceName) -> bool:
-        """Return whether no pod with the resource is arriving or has just arrived.
+        """Return true unless a pod that requests the resource is being admitted, or soon will be.
 
         This waits for a new PodResources List.
         """

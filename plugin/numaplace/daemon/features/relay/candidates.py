@@ -18,8 +18,10 @@ MAX_CANDIDATES = 8
 class Candidate:
     """The socket of a plugin that could supply the resource.
 
-    - ``identity`` identifies the socket file as of the registration, or of the last connection.
-    - ``devices`` are those that the previous daemon saved, if it was connected to this plugin.
+    - ``identity`` identifies the socket file. It is read when the plugin registers, and again each time
+      numaplace connects.
+    - ``devices`` is the plugin's device list as the previous numaplace daemon saved it. It is ``None`` if
+      that daemon was not connected to this plugin.
     - ``untried`` is true if the socket has not been dialled since the plugin registered.
     - ``shared`` is true if the socket is in the kubelet's directory. The plugin's next process may then
       register with the kubelet instead, under the same socket name.
@@ -36,7 +38,8 @@ class Candidate:
     def present(self) -> SocketIdentity | None:
         """Return the identity of the socket file, or ``None`` if the file is missing or must not be dialled.
 
-        A shared socket that was replaced must not be dialled, because its new plugin may serve the kubelet.
+        A shared socket that was replaced must not be dialled, because the new plugin process may have
+        registered with the kubelet instead of numaplace.
         """
         found = socket_identity(self.socket)
         return None if self.shared and self.identity not in (None, found) else found

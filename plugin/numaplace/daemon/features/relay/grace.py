@@ -11,8 +11,8 @@ class Grace:
     """The remaining grace period of one resource. ``now_seconds`` comes from a monotonic clock.
 
     The period applies to the whole outage, not to each pod: the kubelet admits one pod at a time, so the
-    pods' waits would add up. A plugin that disconnects again soon after its return gets only the unused
-    remainder of the previous period.
+    pods' waits would add up. If the plugin returns and soon disconnects again, it gets only the time that was
+    left of the previous period.
     """
 
     def __init__(self, times: RelayTimes) -> None:

@@ -1,8 +1,9 @@
 """Saves the connected vendor plugins in ``relay.json``, so that the next daemon reconnects at once.
 
-Plugins do not reliably register again after a restart of numaplace: some exit when their stream ends, and
-others register only when they see a new socket. If the file is missing or invalid, a resource's devices are
-unavailable until its plugin registers by itself.
+This concerns the device plugins that register with numaplace instead of the kubelet. They do not reliably
+register again after a restart of numaplace: some exit when their stream ends, and others register only when
+they see a new socket. If the file is missing or invalid, a resource's devices are unavailable until its
+plugin registers by itself.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from numaplace.util.errors import InputError, cut
 
 VERSION = 2
 LARGEST_BYTES = 16 * 1024 * 1024
-"""The size limit of the file. It holds the devices of all resources, and one list has at most 4 MiB."""
+"""The size limit of the file. It holds one device list per resource, and each list has at most 4 MiB."""
 
 
 class RememberedVendor(msgspec.Struct, frozen=True):

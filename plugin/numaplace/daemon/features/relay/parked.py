@@ -1,7 +1,8 @@
-"""*Parked* registrations: those that numaplace has acknowledged, but does not use.
+"""Stores the device plugin registrations that numaplace has acknowledged, but does not use.
 
-A registration is parked, for example, if the configuration does not allow its resource. It is kept because a
-reload may allow it, and the plugin would not register again.
+Such a registration is called *parked*. That happens, for example, if the configuration does not allow the
+plugin's resource. The registration is kept because a reload of the configuration may allow the resource, and
+the plugin would not register again.
 """
 
 from __future__ import annotations

@@ -46,7 +46,10 @@ from numaplace.util.supervise import end_tasks, supervise
 from numaplace.util.threads import in_thread
 
 MAX_ACCEPTED = 64
-"""The limit on resources that ``relay.accept`` and ``relay.attach`` add to the configured ones."""
+"""The limit on resources that the configuration does not name.
+
+Such a resource matches a pattern of ``relay.accept``, or is found through ``relay.attach``.
+"""
 MEMORY_FILE = "relay.json"
 MEMORY_PAUSE_SECONDS = 0.3
 
@@ -84,8 +87,8 @@ class Relay:
         self._disallowed: dict[ResourceName, RelayedResource] = {}
         """The resources that a reload has removed from the configuration, while their plugins are connected.
 
-        The connections stay open. The plugins would not register again if a later reload allowed them, and
-        AMD's plugin exits when its stream ends.
+        The connections stay open. A later reload may allow a resource again, and its plugin would not
+        register a second time. Also, AMD's plugin exits when its stream ends.
         """
         self._parked = ParkedRegistrations()
         self._memory_due = asyncio.Event()
@@ -142,7 +145,7 @@ class Relay:
 
     @property
     def stranded(self) -> int:
-        """The number of running plugins whose resource the configuration lacks."""
+        """The number of running plugins that have registered a resource that is not in the configuration."""
         names = {name for name, resource in self._disallowed.items() if resource.connected}
         names.update(one.resource for one in self._parked if not foreign_listener(one.socket))
         return sum(self._rules.refusal(name) == NOT_CONFIGURED for name in names)
@@ -168,10 +171,9 @@ class Relay:
     async def change(self, rules: RelayRules) -> None:
         """Apply a new configuration.
 
-        The plugins that it forbids are no longer used, and the parked plugins that it allows are taken into
-        use.
-
-        Open connections are kept, even those in a directory where the relay no longer listens.
+        numaplace stops using the plugins that the new configuration forbids, and starts using the parked
+        plugins that it allows. Open connections are kept, even those in a directory where the relay no longer
+        listens.
         """
         former, self._rules = self._rules, rules
         for name in [name for name in self._resources if rules.refusal(name)]:
@@ -205,7 +207,7 @@ class Relay:
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Serve plugins. Those that the previous daemon was connected to are connected first."""
+        """Serve plugins. Before accepting registrations, reconnect to the previous daemon's plugins."""
         known = await self._restore_saved_plugins() if self._rules.listens else ()
         self._tasks = {}
         for resource in self._resources.values():
@@ -241,8 +243,8 @@ class Relay:
             self._supervised("relay-registry", registry.run),
             self._supervised("relay-forgotten", self._remove_unregistered_sockets),
         ]
-        # This server is for a plugin that is redirected in both ways at once: by the variable KUBELET_SOCKET,
-        # and by its hostPath volume.
+        # A plugin can be redirected by its environment variable KUBELET_SOCKET, or by its hostPath volume.
+        # This server is for a plugin on which both were changed.
         if has_room_for_sockets(directory / OWN_DIRECTORY):
             both = self._registration_server(directory / OWN_DIRECTORY, sockets=directory)
             task = self._supervised("relay-registration-by-variable", lambda: self._serve(both, after=after))
@@ -286,7 +288,7 @@ class Relay:
             self._dropped = [*(other for other in self._dropped if not other.done()), task]
 
     async def _serve(self, server: RegistrationServer, *, after: Collection[RelayedResource]) -> None:
-        """Start a registration server, after trying to reconnect to the plugins of the resources ``after``.
+        """Start a registration server, but first let the resources in ``after`` reconnect to their plugins.
 
         The order matters because some plugins restart when they see a new registration socket.
         """
@@ -298,9 +300,9 @@ class Relay:
     async def _remove_unregistered_sockets(self) -> None:
         """Remove the sockets of plugins that have not registered since the relay started.
 
-        Such a plugin assumes that it is still registered, and registers again when its socket disappears. A
-        starting kubelet removes all sockets for that reason. The relay does not remove the sockets of plugins
-        that have registered, or that were restored from ``relay.json``.
+        Such a plugin wrongly assumes that it is still registered. Removing its socket makes it register
+        again. A starting kubelet removes all sockets for that reason. The relay does not remove the sockets
+        of plugins that have registered, or that were restored from ``relay.json``.
         """
         before = {path: socket_identity(path) for path in self._sockets()}
         await asyncio.sleep(self._context.times.forgotten)

@@ -42,12 +42,13 @@ class RelayedResource:
     """Connects to the device plugins of one resource, one at a time, while ``run`` runs.
 
     - A running plugin keeps its resource. A second plugin waits until the first has exited.
-    - A newer process with the same socket name replaces the older one, which can no longer be dialled. The
-      older stream stays open and is ignored, because some plugins exit when their stream ends.
-    - When the plugin exits, its devices stay listed for a grace period, in which calls wait briefly for its
-      return. After that the resource is ``withdrawn``.
-    - A restart of the daemon counts as such an outage. The new daemon begins with the devices that the
-      previous daemon listed.
+    - If a newer plugin process uses the same socket name, it replaces the older process, which can no longer
+      be dialled. The ListAndWatch stream of the older process stays open and is ignored, because some plugins
+      exit when their stream ends.
+    - When the plugin exits, its devices stay listed for a grace period. During that period, the kubelet's
+      calls wait briefly for the plugin to return. After the period, the resource is ``withdrawn``.
+    - A restart of the numaplace daemon is treated like an exit of the plugin. The new daemon begins with the
+      devices that the previous daemon listed.
     """
 
     def __init__(
@@ -144,7 +145,7 @@ class RelayedResource:
 
     @property
     def expired(self) -> bool:
-        """Whether no plugin listens, and ``times.expiry`` has passed since one was last in contact."""
+        """Whether no plugin listens, and the last contact with any plugin is older than ``times.expiry``."""
         if self.connected or self.attached:
             return False
         since = max(self._registered_at, self._away_at or -math.inf)
@@ -280,9 +281,9 @@ class RelayedResource:
     async def call(self, ids: Collection[DeviceId], call: Call[_T], *, admission: bool) -> _T:
         """Forward a call about the devices ``ids`` to the plugin.
 
-        ``admission`` is true if the kubelet's main loop waits for the response, which shortens the wait for a
-        disconnected plugin. If the plugin exits during the call, the call is repeated once after its return.
-        Raises the plugin's ``PeerError``, or one with UNAVAILABLE if there is no plugin.
+        ``admission`` is true if the kubelet's main loop waits for the response. Such a call waits only
+        briefly for a disconnected plugin. If the plugin exits during the call, the call is repeated once when
+        the plugin is back. Raises the plugin's ``PeerError``, or one with UNAVAILABLE if there is no plugin.
         """
         vendor = await self._wait_for_plugin(ids, admission=admission)
         try:
@@ -347,8 +348,9 @@ class RelayedResource:
         if self.away:
             now = self._clock()
             await self._wait(found, self._grace.admission_wait(now) if admission else self._grace.left(now))
-        # A plugin that already listens does not need the kubelet's main loop to start it, so an admission can
-        # wait for it for the whole grace period.
+        # An admission blocks the kubelet's main loop, which also restarts the plugin's container. That is why
+        # the wait above is short. A plugin that already listens needs no restart, so here an admission may
+        # wait for the whole grace period.
         await self._wait(lambda: found() or not self._starting or None, self._grace.left(self._clock()))
         if self._current is None or self._current.ended:
             away = f"its device plugin has been unavailable for {self.for_seconds:.1f} s: {self.reason}"

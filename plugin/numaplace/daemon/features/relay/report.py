@@ -23,7 +23,10 @@ from numaplace.util.problem_log import ProblemLog
 
 LINES_AT_ONCE = 32
 LINES_PER_SECOND = 0.1
-"""Limits the log lines about names that plugins choose, so that a plugin cannot flood the log."""
+"""The rate limit for log lines that contain a resource name or socket name from a plugin.
+
+Without the limit, a plugin could flood the log by registering ever new names.
+"""
 MAX_TROUBLES = 256
 MAX_NAME = 100
 MAX_ERROR = 300
@@ -87,7 +90,10 @@ class RelayReport:
         )
 
     def trouble(self, resource: str, trouble: VendorProblem, detail: str = "", *, endpoint: str = "") -> None:
-        """Record a problem until ``over`` is called. ``resource`` may be any text, and is truncated."""
+        """Record a problem until the method ``over`` clears it.
+
+        ``resource`` may be any text, and is truncated.
+        """
         key = resource[:MAX_NAME], trouble
         self._current[key] = detail
         log = self._logs.setdefault(
@@ -257,7 +263,10 @@ class RelayReport:
         self.trouble(resource, VendorProblem.LIST_REFUSED, reason)
 
     def list_repaired(self, resource: ResourceName, repairs: tuple[str, ...]) -> None:
-        """Report the invalid entries that were removed from an accepted list, and clear ``list_refused``."""
+        """Report the invalid entries that were removed from an accepted device list.
+
+        This also clears the problem that an earlier list was rejected.
+        """
         self.over(resource, VendorProblem.LIST_REFUSED)
         if repairs:
             self.trouble(resource, VendorProblem.LIST_REPAIRED, "left out: " + ", ".join(repairs))

@@ -21,10 +21,12 @@ NOT_CONFIGURED = "not in the configuration: neither a resource with `relay: {}` 
 class RelayRules:
     """The relay's settings.
 
-    - ``directory`` is mounted into redirected plugins in place of the kubelet's directory. A plugin that
-      keeps its socket in ``kubelet_directory`` registers in a subdirectory there instead.
-    - ``named`` are the resources with ``relay: {}``, and ``accept`` has name patterns for further ones.
-    - ``served`` are the resources that numaplace supplies from another device source.
+    - ``directory`` is mounted into redirected plugins in place of the kubelet's directory. A redirected
+      plugin can also keep its socket in ``kubelet_directory``. It then registers at a socket that numaplace
+      serves in a subdirectory of ``kubelet_directory``.
+    - ``named`` are the resources that are configured with ``relay: {}``.
+    - ``accept`` has name patterns for further resources that plugins may register with numaplace.
+    - ``served`` are the resources that numaplace serves itself, without a vendor plugin.
     - ``attach`` enables attaching to plugins that have registered with the kubelet, except for resources that
       match ``exclude``.
     - ``sockets`` has the socket name patterns that the user has configured for attaching.

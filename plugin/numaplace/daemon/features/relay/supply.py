@@ -51,8 +51,8 @@ _DETACHED = _Offer((), away=True, withdrawn=True)
 class RelaySupply:
     """Implements ``Supply`` for a redirected or attached plugin.
 
-    The connection belongs to the ``RelayedResource``, because a reload may replace the supply and must not
-    end the plugin's stream.
+    The ``RelayedResource`` owns the connection to the plugin. A reload of the configuration may replace this
+    object, and the plugin's ListAndWatch stream must stay open when that happens.
     """
 
     def __init__(
@@ -114,7 +114,7 @@ class RelaySupply:
             put(None if offer.withdrawn else offer.devices)
 
     async def _next_offer(self, reported: _Offer | None) -> _Offer:
-        """Wait until the plugin's state differs from the previous one, and return it.
+        """Wait until the plugin's state differs from ``reported``, and return the new state.
 
         After a failed lookup of NUMA nodes, return the same state after a pause, so that the lookup is
         retried.
@@ -135,7 +135,7 @@ class RelaySupply:
         return reported
 
     async def _with_numa_nodes(self, devices: tuple[Device, ...], numa: NumaLookup) -> tuple[Device, ...]:
-        """Return the devices, with NUMA nodes from ``numa`` for those that the plugin lists without any."""
+        """Return the devices. If the plugin lists a device without NUMA nodes, look them up in ``numa``."""
         without = [one.id for one in devices if not one.nodes]
         new = [id_ for id_ in without if id_ not in self._looked_up_nodes]
         if new:

@@ -18,11 +18,14 @@ class RelayTimes:
     """How long admissions wait in total, during one outage, for a plugin that is not listening yet.
 
     The kubelet admits pods in the loop that also restarts containers (``syncLoopIteration``), so this wait
-    can delay the plugin's restart. It helps only if the restart has already begun, or happens within the
+    can delay the plugin's restart. Waiting helps only if the restart has already begun, or happens within the
     plugin's process.
     """
     expiry: float = 300.0
-    """A resource of ``relay.accept`` is dropped after this long without a plugin, as in the kubelet."""
+    """A resource is dropped after this long without a plugin, as in the kubelet.
+
+    This does not apply to a resource that the configuration names explicitly.
+    """
     stable: float = 10.0
     """A plugin must stay connected for this long to get the full ``grace`` again."""
     slow: float = 3.0
@@ -59,4 +62,7 @@ class RelayTimes:
     write_retry: float = 5.0
     """The pause after a failed write of ``relay.json``."""
     adopt: float = 0.5
-    """How long a starting relay waits to reconnect to the saved plugins before it accepts registrations."""
+    """How long a starting relay tries to reconnect to the plugins in ``relay.json``.
+
+    The relay accepts new registrations only afterwards.
+    """

@@ -1,8 +1,8 @@
 """The connection to one process of a vendor plugin: reads its device lists, and detects that it hangs.
 
 numaplace opens at most one ListAndWatch stream to a process. Some plugins exit when a second stream ends, and
-others send each list on only one of their streams. So numaplace opens no stream to an *attached* plugin, that
-is, a plugin that has registered with the kubelet and already has a stream to it.
+others send each list on only one of their streams. An *attached* plugin has registered with the kubelet, so
+the kubelet already has a stream to it. numaplace therefore opens no stream to an attached plugin.
 """
 
 from __future__ import annotations
@@ -109,8 +109,8 @@ class Vendor:
         """Connect, and wait for the first device list. Raises ``PeerError`` if none arrives.
 
         ``before`` has the socket identity and the devices that the previous daemon saved. If the socket is
-        unchanged, the process is the same, and those devices are used at once: its next list may take a long
-        time.
+        unchanged, the plugin's process is still the same. The saved devices are then used at once, because
+        the plugin may take a long time to send its next list.
         """
         connection = self._dial()
         try:
@@ -150,8 +150,9 @@ class Vendor:
     def _dial(self) -> VendorConnection:
         if refusal := foreign_listener(self.socket):
             raise PeerError(f"{self.socket.name}: {refusal}", code="UNAVAILABLE")
-        # Read the identity before dialling. If the socket is replaced in between, the connection is to a
-        # newer process than the identity says, and never to an older one.
+        # Read the socket's identity before dialling, because the socket may be replaced between the two
+        # steps. In this order, the identity can only be outdated. In the other order, a connection to the old
+        # process could be mistaken for a connection to the new process.
         self.identity = socket_identity(self.socket)
         try:
             self._connection = VendorConnection(self.socket)
@@ -234,7 +235,10 @@ class Vendor:
         raise PeerError(f"no response within {times.choice:g} s", code="DEADLINE_EXCEEDED")
 
     async def _fetch_options(self, connection: VendorConnection) -> None:
-        """Call GetDevicePluginOptions, as the kubelet does. The registration's options are the fallback."""
+        """Call GetDevicePluginOptions, as the kubelet does.
+
+        If the plugin responds with an error, the options from its registration stay in use.
+        """
         try:
             self.options = await connection.options(timeout_seconds=self._context.times.connect)
         except PeerError as error:
@@ -261,7 +265,7 @@ class Vendor:
         first, self._lists = not self._lists, self._lists + 1
         if message == self._last_message and not first:
             return
-        # An oversized message is not kept, because each of 64 plugins could send one.
+        # To bound memory, an oversized message is not kept: up to 64 plugins could each send one.
         self._last_message = message if len(message) <= LIST_LIMIT_BYTES else b""
         read = self._reader.read(message, known_nodes=self._context.known_nodes())
         if isinstance(read, str):
@@ -343,7 +347,7 @@ class Vendor:
 
     def _finished(self, task: asyncio.Task[object]) -> None:
         self._tasks.discard(task)
-        # No caller waits for the failure of a late call.
+        # No caller awaits a late call any more. Retrieve its error, so that asyncio does not log it.
         with suppress(PeerError, asyncio.CancelledError):
             task.result()
 

@@ -1,4 +1,5 @@
-"""Withholds device topology from the kubelet, so that its Topology Manager follows the strategy.
+"""Withholds device topology from the kubelet, so that it picks the NUMA nodes that numaplace prefers.
 
-``core.steering`` makes the decisions and defines the terms. This package does the I/O.
+To *withhold* topology is to publish free devices without their NUMA nodes. ``core.steering`` makes the
+decisions and defines the terms. This package does the I/O.
 """

@@ -1,7 +1,7 @@
-"""The node's state and clients, as steering uses them. ``core.steering`` defines the terms.
+"""The node's state and the clients that all parts of steering share.
 
-To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes.
+*Steering* makes the kubelet choose other NUMA nodes by *withholding* topology: it publishes some free devices
+without their NUMA nodes. ``core.steering`` defines the further terms.
 """
 
 from __future__ import annotations
@@ -66,8 +66,9 @@ class SteeringContext:
     - ``resources`` returns the served resources.
     - ``pods`` is ``None`` if no source of pod specs exists.
     - ``rejection`` returns why a strict ``placement.policy`` would reject a pod now, or an empty text.
-    - ``may_be_bound`` asks the API server whether a pod that the gate has announced is bound to this node, or
-      still can be. It raises ``PeerError`` if that is unknown.
+    - ``may_be_bound`` asks the API server whether a pod is bound to this node, or can still be bound to it.
+      It raises ``PeerError`` if that is unknown. It is used for pods that the *binding gate*, an admission
+      webhook, has announced before their binding.
     - ``next_checkpoint`` returns a function that waits until the kubelet has written its next checkpoint
       (``adapters.kubelet.plugin.watch``).
     - ``kubelet_started_seconds`` returns the Unix time of the kubelet's start, or infinity if it is unknown.
@@ -108,9 +109,10 @@ class SteeringContext:
         return self.state.snapshot()
 
     def in_use(self, resource: ResourceName) -> frozenset[DeviceId]:
-        """Return the ids in use.
+        """Return the ids of the resource's devices that are in use.
 
-        The set is empty while they are unknown. That is harmless, because nothing is withheld in that time.
+        The set is empty while those devices are unknown. That is harmless, because nothing is withheld in
+        that time.
         """
         return self.state.in_use(resource) or frozenset()
 

@@ -2,9 +2,12 @@
 
 Steering *withholds* topology: it publishes some free devices without their NUMA nodes (``core.steering``).
 The *true topology*, with nothing withheld, is always safe, because it is what the kubelet would have without
-numaplace. So the controller publishes it after every error and timeout, while the node's state is unknown,
-and when the kubelet has just started. It also does so after a pod was rejected while topology was withheld
-(the *circuit breaker*).
+numaplace. So the controller publishes true topology in these cases:
+
+- After every error and timeout.
+- While the node's state is unknown, and when the kubelet has just started.
+- For some time after the kubelet has rejected a pod while topology was withheld. This is the *circuit
+  breaker*.
 
 An Allocate call never fails because of steering. It is delayed by ``deadline_seconds`` at most, not counting
 time in which the daemon waits for a CPU.
@@ -12,8 +15,8 @@ time in which the daemon waits for a CPU.
 No device list is sent when the daemon exits: the kubelet then marks all devices unhealthy, and the next
 daemon starts with true topology.
 
-The module ``mode`` describes the two modes: with and without the binding gate, a webhook that announces each
-pod.
+The *binding gate* is a webhook that announces each pod to the daemon before the pod is bound. Steering has
+one mode for nodes with the gate, and one for nodes without it. The module ``mode`` describes both.
 """
 
 from __future__ import annotations
@@ -89,8 +92,8 @@ class SteeringController:
     def reload(self, settings: Settings) -> None:
         before, self.settings = self.settings, settings
         if settings.only_add_plugins_to(before):
-            # The relay has only found further resources. The plans stay valid until such a resource publishes
-            # its devices.
+            # The only change is that numaplace has found further resources of vendor plugins. The current
+            # steering decisions stay valid until one of those resources publishes its devices.
             return
         if before.gate != settings.gate:
             self.reset()
@@ -116,9 +119,9 @@ class SteeringController:
     def lost_alignment(self, resource: ResourceName) -> bool:
         """Return whether topology was withheld after the kubelet had chosen a container's NUMA nodes.
 
-        The caller has found that the kubelet offers devices both with and without topology. Such an offer is
-        normal under a policy that admits unaligned containers. Under any other policy it is a failure, and
-        true topology is published.
+        The caller has found that the available devices of a GetPreferredAllocation call include devices with
+        topology and devices without it. That is normal under a Topology Manager policy that admits unaligned
+        containers. Under any other policy it is a failure, and true topology is published.
         """
         if not self.probe.model.refuses:
             return False
@@ -167,10 +170,11 @@ class SteeringController:
     async def deliver_next(
         self, resource: ResourceName, ids: Collection[DeviceId], *, since_seconds: float
     ) -> None:
-        """Note an Allocate call, and deliver the topology for the next admission. Failures are only reported.
+        """Record an Allocate call, and send the kubelet the topology for the next admission.
 
-        The node's state must already include the devices. A PodResources List that was requested after
-        ``since_seconds`` shows the pod under admission.
+        A failure is reported, and never raised. The node's state must already count the devices ``ids`` as
+        allocated. Any PodResources List that is requested after the time ``since_seconds`` includes the pod
+        that is being admitted.
         """
         settings, granted = self.settings, (resource, frozenset(ids))
         try:

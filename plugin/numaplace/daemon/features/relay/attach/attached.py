@@ -29,7 +29,9 @@ _T = TypeVar("_T")
 
 
 class AttachedPlugin:
-    """Gives ``RelaySupply`` the interface of a ``RelayedResource`` for an attached plugin.
+    """Provides an attached plugin's devices to ``RelaySupply``, and forwards calls to the plugin.
+
+    ``RelayedResource`` has the same role for a plugin that registers with numaplace instead of the kubelet.
 
     ``away`` and ``withdrawn`` describe a plugin that has disconnected. Here they are always false, because
     this object is discarded when the plugin exits. ``front`` is numaplace's own registration with the
@@ -97,8 +99,8 @@ class AttachedPlugin:
             if self.rivals:
                 # The kubelet calls numaplace again, so one of the resource's endpoints has disconnected. If
                 # that was this plugin's endpoint, numaplace must detach, so that the newer plugin gets the
-                # calls back. A kubelet before 1.37 never returns to an earlier endpoint. With such a kubelet,
-                # this call shows that the suspected newer plugin never served the resource.
+                # calls back. A kubelet before 1.37 never returns to an earlier endpoint. If such a kubelet
+                # calls numaplace, the sockets in ``rivals`` never served this resource.
                 self.front.end("the kubelet has returned to numaplace from another plugin")
         return await self.vendor.call(call)
 

@@ -8,19 +8,20 @@ last endpoint disconnects, even if that endpoint is numaplace's. An older kubele
 endpoint, but does not return to the plugin by itself, so numaplace has to prepare that return
 (``core.attaching``). These rules follow:
 
-- numaplace attaches only after the plugin has registered. Healthy devices prove that registration, unless a
-  numaplace daemon listens for the resource and keeps them healthy itself. So a new daemon also waits until
-  the old one has left. ``starts`` has further conditions.
+- numaplace attaches only after the plugin has registered. Normally, healthy devices prove that the plugin has
+  registered. But the endpoint of another numaplace daemon also keeps the devices healthy. So a new daemon
+  first waits until the old daemon has left. The module ``starts`` has further conditions.
 - numaplace leaves when the plugin's process, its socket or the kubelet has changed, and then attaches again.
   It also leaves when the kubelet closes its connection to the plugin, so that the devices become unhealthy.
 - If a plugin registers later than numaplace, it gets the kubelet's calls, and numaplace is not notified. Pods
-  then get devices without an Allocate call to numaplace, which is a *bypass*. If no second plugin can be the
-  cause, numaplace leaves and attaches again.
-- If a second plugin may be the cause, the kubelet has three endpoints: the old plugin, numaplace and the new
-  plugin. Registering again would send the new plugin's device ids to the old plugin, and leaving could make
-  the kubelet call the old plugin. So numaplace stays registered but *passive*, expecting no calls, until one
-  of the two plugins has gone.
-- For the same reasons, numaplace does not attach where two plugins may already serve (see ``survey``).
+  then get devices without an Allocate call to numaplace, which is a *bypass*. If there is no sign of a second
+  plugin for the resource, numaplace leaves and attaches again.
+- If a second plugin has caused the bypass, the kubelet has three endpoints: the old plugin, numaplace and the
+  new plugin. Registering again would send the new plugin's device ids to the old plugin, and leaving could
+  make the kubelet call the old plugin. So if numaplace suspects a second plugin, it becomes *passive*: it
+  stays registered, but expects no calls. It remains passive until one of the two plugins has gone.
+- For the same reasons, numaplace does not attach if two plugins may already serve the resource (see
+  ``survey``).
 
 A *scan* compares the kubelet's allocatable devices with the plugins' sockets, to find plugins to attach to.
 """
@@ -80,7 +81,11 @@ SETTLE_SECONDS = 0.05
 """The pause before each scan, in which the kubelet finishes an admission or notices a closed endpoint."""
 TICK_SECONDS = 1.0
 RESCAN_SECONDS = 30.0
-"""The longest time between scans. A kubelet that cannot write its checkpoint causes no file events."""
+"""The longest time between scans.
+
+A scan normally follows each write of the kubelet's checkpoint. This interval covers a kubelet that cannot
+write the checkpoint.
+"""
 SCANS_PER_SECOND, SCANS_AT_ONCE = 1.0, 10
 """Limits the scans: each allocation triggers one, and each scan calls GetAllocatableResources."""
 UNCALLED_SECONDS = 1.0
@@ -128,7 +133,8 @@ class Resources(Protocol):
 class AttachContext:
     """The dependencies of the attacher.
 
-    ``kubelet`` is a function, because a reload replaces the facts that it returns.
+    ``kubelet`` returns the current ``KubeletFacts``. It is a function because a reload of the configuration
+    replaces that object.
     """
 
     kubelet: Callable[[], KubeletFacts]
@@ -138,7 +144,11 @@ class AttachContext:
 
 
 class Attacher:
-    """Attaches to plugins while ``run`` runs. When cancelled, it leaves them between two admissions."""
+    """Attaches to plugins while ``run`` runs.
+
+    When ``run`` is cancelled, the attacher waits for a pause between pod admissions, and then leaves the
+    plugins.
+    """
 
     def __init__(self, relay: Resources, context: AttachContext) -> None:
         self._relay = relay
@@ -218,8 +228,8 @@ class Attacher:
 
     async def _pause_before_scan(self, pace: TokenBucket) -> None:
         await asyncio.sleep(SETTLE_SECONDS)
-        # Skip the rate limit for a plugin that has just started. While a node boots, the scans use up the
-        # limit, and pod bindings may be waiting until that plugin is attached.
+        # Skip the rate limit if a plugin has just started, because pod bindings may be waiting until
+        # numaplace has attached to it. While a node boots, earlier scans have often used up the limit.
         if self.just_started(self._devices.keys() - self._attached.keys() - self._obstacles.keys()):
             return
         while pause_seconds := pace.take(self._clock()):  # noqa: ASYNC110 - waits for time
@@ -313,11 +323,12 @@ class Attacher:
         return resource is not None and resource.redirected
 
     def _needs_list(self, name: ResourceName) -> bool:
-        """Return whether the resource needs a device list from numaplace, which attaching cannot send.
+        """Return whether numaplace would have to send its own device list to the kubelet.
 
-        It needs a list if the configuration changes the devices' NUMA nodes, and the kubelet's Topology
-        Manager aligns resources. Without such a list, the kubelet would align by other NUMA nodes than
-        numaplace assumes.
+        While attached, numaplace sends no list, and the kubelet uses the plugin's list. numaplace's own list
+        is needed if the configuration changes the devices' NUMA nodes, and the kubelet's Topology Manager
+        aligns resources. With the plugin's list, the kubelet and numaplace would then disagree about the
+        devices' NUMA nodes.
         """
         return name in self._relay.rules.own_topology and self._context.kubelet().aligns()
 
@@ -517,13 +528,13 @@ class Attacher:
         return None
 
     async def _stay_attached(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:
-        """Keep the connection to the plugin open until the front has ended and has left the kubelet."""
+        """Keep the connection to the plugin open until numaplace's registration (``Front``) has ended."""
         front = plugin.front
         try:
             await front.changed.until(lambda: front.ended or None)
         finally:
             front.end("numaplace stops")
-            # If the daemon stops while the front is already leaving, detaching must still finish.
+            # Detaching must finish even if the daemon is stopped in the middle of it.
             await to_the_end(self._detach(plugin, resource))
 
     async def _detach(self, plugin: AttachedPlugin, resource: RelayedResource) -> None:

@@ -1,4 +1,7 @@
-"""Keeps a daemon that crashes repeatedly from attaching, because each crash fails the pods under admission.
+"""Delays attaching if the daemon has crashed several times in a row.
+
+To *attach* is to register as a newer endpoint of a vendor plugin's resource (``attacher``). The kubelet's
+calls then go through the daemon, so each crash fails the pods that are being admitted.
 
 A killed daemon cannot record its crash. So each daemon increments a count before it first attaches, and
 clears the count when it exits normally or has proved stable. After three OOM kills in a row, for example, the
@@ -6,8 +9,6 @@ fourth daemon finds a count of 3, and waits 10 minutes before it attaches. If at
 crashes, the fifth daemon finds a count of 4 and waits as well.
 
 The count is the length of a sparse file, so it cannot be malformed, and needs no free disk blocks.
-
-To *attach* is to register as a newer endpoint of a vendor plugin's resource (``attacher``).
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ STABLE_SECONDS = 600.0
 class CrashLoop:
     """Keeps the count of crashes in the file ``record``.
 
-    Create this object only after the previous daemon has released the plugins.
+    Create this object only after the previous daemon has detached from the plugins.
     """
 
     def __init__(self, record: Path, clock: Callable[[], float]) -> None:
@@ -47,7 +48,8 @@ class CrashLoop:
         if self._attached_at is not None:
             return
         self._attached_at = self._clock()
-        # If this fails, so does the registration: its socket is created in the same directory.
+        # An error can be ignored. numaplace creates its socket in the same directory, so the registration
+        # with the kubelet would fail too.
         with suppress(OSError):
             self._record.parent.mkdir(mode=0o700, exist_ok=True)
             descriptor = os.open(

@@ -28,7 +28,11 @@ class Survey:
 
     sockets: Mapping[Path, SocketIdentity | None]
     surplus: Sequence[Path]
-    """The sockets with unknown names, if they outnumber the resources that lack a known socket."""
+    """The sockets with unknown names, if there are so many that some resource must have two plugins.
+
+    That is the case if these sockets outnumber the resources that have no known socket. Otherwise this is
+    empty.
+    """
     table: Path | None
     """The file that lists the kubelet's connections; ``None`` if numaplace cannot see them."""
     connections: frozenset[int]
@@ -40,7 +44,7 @@ class Survey:
     def rivals(self, rules: RelayRules, other_resources: Collection[ResourceName]) -> list[Path]:
         """Return the listening sockets that are new since the survey, and may serve the same resource.
 
-        Sockets that are known to belong to other resources or to drivers are omitted.
+        Sockets that are known to belong to other resources or to CSI or DRA drivers are omitted.
         """
         present = plugin_sockets(rules.kubelet_directory)
         new = [path for path in present if socket_identity(path) != self.sockets.get(path)]

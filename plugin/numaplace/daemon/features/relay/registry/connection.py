@@ -1,8 +1,10 @@
 """A connection to a plugin's registration service, which lasts for one registration attempt.
 
-The socket file is opened first, and then dialled through ``/proc/self/fd``. That has two benefits. The socket
-that was checked is the one that is called, even if the file is replaced meanwhile. And its path may exceed
-Linux's limit of 107 bytes, which happens if the plugin has bound it through a shorter mount path.
+The socket file is opened first, and then dialled through ``/proc/self/fd``. That has two benefits.
+
+- numaplace calls the same socket whose owner it has checked, even if the file is replaced meanwhile.
+- The socket's path may be longer than Linux's limit of 107 bytes for a socket address. A path can be that
+  long because the plugin sees the same directory under a shorter mount path.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from numaplace.adapters.kubelet.sockets import SocketIdentity
 MAX_ENTRIES = 1024
 """The most directory entries that a scan reads.
 
-A directory listing has no order, so any entry may be among those that are skipped.
+Further entries are skipped. A directory listing has no order, so it is unpredictable which entries those are.
 """
 MAX_DIRECTORIES = 32
 """The most directories that a scan reads. Each needs an inotify watch."""

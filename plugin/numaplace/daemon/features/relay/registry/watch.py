@@ -1,9 +1,9 @@
 """The plugin watcher: finds vendor plugins by their sockets, calls GetInfo, and confirms the registration.
 
 It follows the kubelet's ``pluginmanager`` (``pluginwatcher``, ``operationexecutor``), with one main
-difference. A plugin that cannot be used, including one that is not a device plugin, gets no registration
-status at all. It keeps waiting, as it would without a kubelet. A negative status would stop the SR-IOV
-plugin's server permanently.
+difference. If numaplace cannot use a plugin, for example because it is not a device plugin, numaplace sends
+it no registration status at all. The plugin keeps waiting, as it would without a kubelet. A negative status
+would stop the SR-IOV plugin's server permanently.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ from numaplace.util.pacing import Backoff, TokenBucket
 MAX_SOCKETS = 64
 ATTEMPTS_AT_ONCE = MAX_SOCKETS
 ATTEMPTS_PER_SECOND = 20.0
-"""The limit for all plugins together. It bounds the cost of a plugin that keeps creating sockets."""
+"""The rate limit on registration attempts, for all plugins together.
+
+It bounds the cost of a plugin that keeps creating sockets.
+"""
 SCAN_PAUSE_SECONDS = 0.05
 """The shortest pause between two scans of the directory, however often it changes."""
 POLL_SECONDS = 1.0
@@ -154,7 +157,7 @@ class RegistryWatch:
 
         The sockets that need no further registration attempt come first, and then the newest sockets.
 
-        Old sockets are the least likely to work, because killed plugins leave theirs behind.
+        An old socket is the least likely to work, because a killed plugin leaves its socket behind.
         """
 
         def order(socket: PluginSocket) -> tuple[bool, int]:

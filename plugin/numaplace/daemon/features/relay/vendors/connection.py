@@ -1,7 +1,7 @@
 """The gRPC client for one vendor plugin.
 
-Messages keep the fields that numaplace does not know, and errors keep their gRPC code. Every call but
-ListAndWatch has a timeout, also where the kubelet sets none.
+Forwarded messages keep any fields that numaplace does not know, and errors keep their gRPC code. Every call
+except ListAndWatch has a timeout, even if the kubelet sets no timeout for that call.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class VendorConnection:
         return await response_of(call, what="GetInfo")
 
     async def disconnected(self) -> None:
-        """Return when the connection has closed. gRPC also closes an idle one, after 30 minutes."""
+        """Return when the connection has closed. gRPC also closes an idle connection, after 30 minutes."""
         while self._channel.get_state() is ChannelConnectivity.READY:
             await self._channel.wait_for_state_change(ChannelConnectivity.READY)
 

@@ -16,10 +16,16 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId
 
 REMEMBERED_BYTES = 256 * 1024
-"""The devices of a larger message are not cached, because each of 64 plugins could send one."""
+"""The devices of a message are cached only if the message is at most this large.
+
+The limit bounds the daemon's memory, because up to 64 plugins each have a cache.
+"""
 
 _Decoded = tuple[Device | None, bool]
-"""A decoded device, or ``None`` if its id is empty; and whether all its NUMA nodes exist."""
+"""A decoded device, and whether all its NUMA nodes exist on the host.
+
+The device is ``None`` if its id is empty.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,11 +53,11 @@ class VendorLists:
 
         These inputs would harm the kubelet:
 
-        - It treats -1 and unknown ids as further NUMA nodes, on which no pod can be aligned. They are
-          removed.
-        - It counts an empty or duplicate device id as a device that it cannot allocate. Empty ids are
-          removed. Of two devices with the same id the last one is kept, as in the kubelet.
-        - A message above 4 MiB ends its stream, so such a message is rejected.
+        - A NUMA node id that is -1 or unknown. The kubelet would treat it as a further NUMA node, on which no
+          pod can be aligned. Such ids are removed.
+        - An empty or duplicate device id. The kubelet would count a device that it cannot allocate. Empty ids
+          are removed. Of two devices with the same id the last one is kept, as in the kubelet.
+        - A message above 4 MiB. It would end the kubelet's stream, so it is rejected.
         """
         if len(message) > LIST_LIMIT_BYTES:
             return f"a list of {len(message)} bytes: the kubelet's limit is {LIST_LIMIT_BYTES}"

@@ -103,7 +103,10 @@ class RegistrationServer:
         return self._listening
 
     async def run(self) -> None:
-        """Serve until cancelled, and recreate the socket if it is removed. Raises if that is impossible."""
+        """Serve until cancelled, and recreate the socket if it is removed.
+
+        Raises an error if the socket cannot be created.
+        """
         make_private(self._directory)
         self._directories.follow(self._directory, self._on_change)
         try:
@@ -116,7 +119,8 @@ class RegistrationServer:
     async def _serve(self) -> None:
         """Replace any existing socket, and serve until the new socket is itself removed or replaced."""
         path = self._directory / KUBELET_SOCKET
-        # Plugins dial as soon as they see the socket. So it listens under a temporary name first.
+        # Plugins dial as soon as they see the socket. So the server first listens under a temporary name, and
+        # the socket is renamed when the server is ready.
         bound = _temporary_socket(self._directory)
         server = new_server(streams_per_connection=STREAMS_PER_CONNECTION)
         add_RegistrationServicer_to_server(self._service, server)
