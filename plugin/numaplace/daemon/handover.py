@@ -1,15 +1,16 @@
 """Passes the node from one daemon to the next, so that the kubelet always has an endpoint to call.
 
-Each resource has three lock files, and so has each of these parts: the relay to vendors' device plugins
-(``features.relay``), NRI, the Node's fit labels (``features.fit_labels``) and NodeResourceTopology. Two
-daemons that have no resource or part in common run side by side. A daemon that only observes the node takes
-none of these locks.
+Each resource has three lock files: ``serve``, ``own`` and ``next``. Four features also have these three locks
+each: the relay to vendors' device plugins (``features.relay``), NRI, the Node's fit labels
+(``features.fit_labels``) and NodeResourceTopology. Two daemons that have no resource or feature in common run
+side by side. A daemon that only observes the node takes none of these locks.
 
 - ``serve`` allows a daemon to register with the kubelet, steer (``core.steering``), connect to NRI, and write
   Events and NodeResourceTopology.
-- ``own`` allows it to connect to vendors' plugins and write ``relay.json``. In a handover, the old daemon
-  releases this lock last.
-- ``next`` is a shared lock. Each daemon that waits to take over holds it until it has registered.
+- ``own`` allows a daemon to connect to vendors' plugins, and to save them in the file ``relay.json``. In a
+  handover, the old daemon releases this lock last.
+- ``next`` is a shared lock. A daemon that waits to take over holds this lock until it has registered with the
+  kubelet.
 
     old daemon                                     new daemon
                                                    locks next, is ready, waits for serve
@@ -19,9 +20,9 @@ none of these locks.
     ends its streams to the kubelet, exits
 
 Before kubelet 1.37, a plugin that numaplace has attached to must be watched for its exit
-(``core.attaching``). Each daemon that attaches, or finds a record that an earlier daemon attached, therefore
-holds the shared lock ``watch`` until it exits. That lock tells the old daemon whether the new daemon will
-watch the plugins. numaplace 0.6.0 does not watch them.
+(``core.attaching``). So a daemon that attaches to plugins holds a fourth, shared lock, ``watch``, until it
+exits. A daemon also holds ``watch`` if it finds a record that an earlier daemon has attached. That lock tells
+the old daemon whether the new daemon will watch the plugins. numaplace 0.6.0 does not watch them.
 
 numaplace 0.1 takes no locks. So a daemon also waits while another daemon listens on a socket of one of its
 resources or of the relay.
@@ -56,8 +57,8 @@ CALLS_SECONDS = 3.0
 RECONNECT_SECONDS = 2.0
 """How long the old daemon keeps its streams open while the new daemon connects to vendors' plugins.
 
-Some plugins restart at that point. When a stream ends, kubelets before 1.37 disconnect the newest endpoint,
-and cancel the calls that wait there.
+Some plugins restart when the new daemon connects, so the kubelet's calls have to wait. If a stream ended in
+that time, a kubelet before 1.37 would disconnect the newest endpoint, and cancel the waiting calls.
 """
 CHECK_SECONDS = 10.0
 """The interval at which a serving daemon renews locks that are missing, or whose files were deleted."""
@@ -132,7 +133,7 @@ class Handover:
     def begin(self, config: Config) -> bool:
         """Try to take the locks; return whether this daemon may serve the configuration.
 
-        If it may not, the caller must call this method again later.
+        If the result is false, the caller must call this method again later.
         """
         self._parts = _Parts.of(config)
         if config.relay.attach or record_files(self._parts.directory):
@@ -176,7 +177,7 @@ class Handover:
             return False
 
     async def pass_on(self) -> None:
-        """Unlock ``serve``, and return when the successor has registered or exited, or is overdue."""
+        """Unlock ``serve``. Wait up to ``SUCCESSOR_SECONDS`` for the next daemon to register or exit."""
         self._log.info("handing over to the next daemon")
         self._serve.close()
         with suppress(TimeoutError):

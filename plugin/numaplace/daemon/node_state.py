@@ -34,9 +34,9 @@ class NodeStateHolder:
         self.now = NodeState(topology)
         self._ended = EndedPods()
         self.first_list = asyncio.Event()
-        """Set by the first PodResources List, or when a wait for it has timed out."""
+        """Set when the first PodResources List arrives, or when waiting for that List has timed out."""
         self.on_granted: Subscribers[[]] = Subscribers()
-        """Its subscribers are called after each allocation.
+        """The callbacks to run after each allocation.
 
         The kubelet may still be waiting for the response to Allocate, so they must return at once.
         """
@@ -44,7 +44,7 @@ class NodeStateHolder:
         self.on_bridges: Subscribers[[]] = Subscribers()
 
     def without_ended(self, observation: Observation, phases: Phases | None) -> Observation:
-        """Return the next List without ended pods. ``phases`` is ``None`` without an API server."""
+        """Return a new List without its ended pods. ``phases`` is ``None`` without an API server."""
         self._ended = self._ended.after_list(observation.pods, phases or Phases())
         return replace(observation, pods=self._ended.active)
 

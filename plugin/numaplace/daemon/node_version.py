@@ -1,16 +1,17 @@
-"""Takes the kubelet's version from the Node only once the running kubelet has written the Node's status.
+"""Reads the kubelet's version from the Node's status, after the running kubelet has written that status.
 
-A kubelet creates its device plugin socket first. It then registers, and writes its status even if nothing has
-changed (``Kubelet.Run``, ``tryUpdateNodeStatus``). In between, the Node has the previous kubelet's version.
-The version decides how numaplace *attaches* to another device plugin, that is, registers as a newer endpoint
-of its resource (``core.attaching``). If the daemon mistook a kubelet 1.34 for 1.37, the node would lose all
-of the plugin's devices when the daemon next exits.
+A kubelet creates its device plugin socket first. It then registers with the API server, and writes the Node's
+status even if nothing has changed (``Kubelet.Run``, ``tryUpdateNodeStatus``). In between, the Node has the
+previous kubelet's version. The version decides how numaplace *attaches* to another device plugin, that is,
+registers as a newer endpoint of its resource (``core.attaching``). If the daemon mistook a kubelet 1.34 for
+1.37, the node would lose all of the plugin's devices when the daemon next exits.
 
-Each status has a *heartbeat*: the ``lastHeartbeatTime`` of the condition ``Ready``, in whole seconds. It
-comes from the node's own clock, as the socket's time does. For a socket that was created at 10.7 s:
+Each status has a *heartbeat*: the ``lastHeartbeatTime`` of the condition ``Ready``, in whole seconds. The
+heartbeat and the socket's creation time both come from the node's clock, so they can be compared. For
+example, assume that the socket was created at second 10.7:
 
-- A heartbeat of 11 or later was written by the running kubelet. Its age does not matter: a settled node
-  writes its status only every five minutes.
+- A heartbeat of 11 or later was written by the running kubelet. The heartbeat's age does not matter, because
+  a node without changes writes its status only every five minutes.
 - A heartbeat of 9 or earlier was written by the previous kubelet, so the daemon waits for a newer status for
   up to ``PATIENCE_SECONDS``.
 - A heartbeat of 10 may come from either kubelet. If the daemon has seen the kubelet restart, it accepts such

@@ -1,7 +1,7 @@
 """The specs of the node's pods, from the kubelet's Pods API and from the API server.
 
-The Pods API shows a pod while it is being admitted, and needs neither credentials nor a network. It is on by
-default only from 1.37, so its absence is not an error.
+The Pods API shows a pod while it is being admitted, and needs neither credentials nor a network. That API is
+on by default only from Kubernetes 1.37, so its absence is not an error.
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ class ApiServerPods(Protocol):
 class PodSpecs:
     """Merges the specs from both sources.
 
-    ``socket`` is the socket of the Pods API. If both it and ``server`` are ``None``, no specs are known.
-    ``clock`` is monotonic, in seconds.
+    ``socket`` is the socket of the Pods API. If ``socket`` and ``server`` are both ``None``, no specs are
+    known. ``clock`` is monotonic, in seconds.
     """
 
     def __init__(
@@ -98,9 +98,9 @@ class PodSpecs:
         return self.watching or (self._reader is not None and self._served is not False)
 
     def expect(self) -> None:
-        """Start reading specs early, because PodResources has not listed the pod under admission yet.
+        """Start reading specs from the Pods API now, before PodResources lists the pod under admission.
 
-        This does nothing while the API server's watch provides them.
+        This method does nothing while the API server's watch provides the specs.
         """
         if self._reader is not None and not self.watching:
             self._reader.expect()
@@ -108,7 +108,7 @@ class PodSpecs:
     async def arrived(
         self, keys: Collection[PodKey], *, timeout_seconds: float, server_timeout_seconds: float
     ) -> None:
-        """Wait a moment for the specs of these pods, which PodResources has listed, if any is missing."""
+        """Wait briefly for any missing spec of the pods in ``keys``. PodResources has listed these pods."""
         if self._reader is not None:
             await self._reader.read(keys, timeout_seconds=timeout_seconds)
         known = self.specs.pods

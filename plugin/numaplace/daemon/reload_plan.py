@@ -1,4 +1,4 @@
-"""Derives from a configuration the settings that a reload compares, and those that it applies.
+"""Finds out what a reload of the configuration has changed, and derives the settings to apply.
 
 A resource's *device source* is the part of its configuration that says where its devices come from.
 """
@@ -17,7 +17,10 @@ from numaplace.daemon.resources.context import ResourceSettings
 
 
 def fixed_parts(config: Config) -> tuple[object, ...]:
-    """Return the settings that a ``Node`` reads only at its start. If they change, a reload replaces it."""
+    """Return the settings that a ``daemon.node.Node`` reads only at its start.
+
+    If any of these settings changes, the reload builds a new ``Node``.
+    """
     return (
         config.kubelet,
         config.host,
@@ -72,7 +75,7 @@ def with_accepted(config: Config, names: Collection[ResourceName]) -> Config:
 
 
 def _source_of(resource: ResourceConfig) -> ResourceConfig:
-    """Return the resource without the settings that only decisions read."""
+    """Return the resource's configuration without the settings that only affect the choice of devices."""
     relay = resource.relay and msgspec.structs.replace(resource.relay, chooser=Chooser.VENDOR)
     return msgspec.structs.replace(resource, strategy=None, relay=relay)
 

@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 def supplies_of(
     config: Config, context: ResourceContext, *, relay: Relay | None, before: Config | None = None
 ) -> Mapping[ResourceName, Supply]:
-    """Return supplies for the resources that are new, or whose devices' origin has changed since ``before``.
+    """Return a supply for each resource that is new, or whose device source differs from ``before``.
 
-    Raises ``InputError`` for invalid selectors.
+    ``before`` is the configuration before a reload. Raises ``InputError`` for invalid selectors.
     """
     settings = resource_settings_of(config)
     return {

@@ -26,7 +26,7 @@ def node_view(
     """Return the view, or ``None`` before the first PodResources List. Call it on the event loop.
 
     ``cpu_policy`` is the policy of the kubelet's CPU manager. ``nri`` has the CPUs and memory that numaplace
-    has assigned through NRI, or is ``None`` if it does not manage them.
+    has assigned through NRI, or is ``None`` if numaplace does not manage CPUs and memory.
     """
     view = NodeView.of_state(state)
     if view is None:
@@ -41,9 +41,10 @@ def node_view(
 def node_at_moment(
     view: NodeView | None, model: KubeletModel, specs: Specs
 ) -> Callable[[], KnownNode | None]:
-    """Snapshot the node on the event loop; return a function that builds ``explain_pod``'s input from it.
+    """Capture the node's current state, in order to explain later whether a pod fits.
 
-    That function may run in a thread.
+    Call this function on the event loop. It returns a function that builds the ``KnownNode`` for
+    ``explain_pod`` from the captured state. The returned function may run in a thread.
     """
     pods = dict(specs.pods)
     if view is None:

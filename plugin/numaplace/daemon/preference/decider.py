@@ -1,15 +1,15 @@
 """Responds to a GetPreferredAllocation call: reads the node's current state, then runs ``core.placement``.
 
 The call names no pod. So the decider requests a *live List*: a PodResources List that is sent after the call
-has begun, and therefore shows the pod under admission. It then waits for that pod's spec and DRA claims. The
-List and the kubelet's Pods API share half of the deadline. If the List is late, the previous one is used, and
-a metric counts that.
+has begun, and therefore shows the pod under admission. It then waits for that pod's spec and DRA claims. Each
+decision has a deadline (the setting ``deadline``). The waits for the List and for the kubelet's Pods API may
+together take half of that time. If the List is late, the previous one is used, and a metric counts that.
 
 A *vendor plugin* is another device plugin, such as NVIDIA's, to which numaplace forwards the kubelet's calls.
 
 An error response would make the kubelet reject the pod. So unless a pod is rejected on purpose
 (``PodRefusedError``), every failure is caught, counted and logged. The response is then the vendor plugin's
-choice, or else the must-include ids and the first available ids.
+choice. If there is none, the response has the must-include ids, filled up with the first available ids.
 
 Two kinds of time do not count towards the deadline. The first is the time of calls to vendor plugins, for
 which the kubelet would also wait without numaplace. The second is the time in which the daemon waits for a
@@ -94,7 +94,7 @@ class ClaimSource(Protocol):
     """Reads the pods' DRA claims into ``NodeState.claims``; ``daemon.features.dra.claims`` implements it.
 
     ``knows`` returns whether the API server has reported a pod. ``arrived`` waits for the claims of the given
-    pods, and ``started`` for those of the pods that existed when the daemon started.
+    pods, and ``started`` waits for the claims of the pods that existed when the daemon started.
     """
 
     def knows(self, pod: PodKey) -> bool: ...
@@ -253,9 +253,9 @@ class Decider:
         topology = self._node_state.now.topology
         deadline_seconds = facts.settings.deadline_seconds
         # The pod is identified even if it takes all available devices and nothing is left to choose, because
-        # its devices of other resources are placed near these.
+        # the pod's devices of other resources will be placed near the devices of this call.
         async with patient_timeout(deadline_seconds) as waited:
-            # This needs no state, so it runs while the kubelet prepares the List.
+            # ``fitting_masks`` needs no List, so it runs while the kubelet prepares the List.
             fitting = fitting_masks(
                 available, call.must_include, call.size, index=facts.index, topology=topology
             )
@@ -274,7 +274,7 @@ class Decider:
         resources = {name: other.facts for name, other in served.items()}
         if resources[call.resource].index is not facts.index:
             # The resource's devices have changed during the wait, but the call and ``fitting`` refer to the
-            # former ones.
+            # devices from before the change, so keep using those devices.
             resources[call.resource] = facts
         must_include = tuple(dict.fromkeys(call.must_include))
         request = DeviceRequest(call.resource, available, must_include, call.size, requester, fitting=fitting)
@@ -304,7 +304,7 @@ class Decider:
         return {name: self._served[name] for name in (names & self._served.keys()) - elsewhere}
 
     async def _fallback(self, call: IncomingCall) -> tuple[DeviceId, ...]:
-        """Return what the kubelet would get without numaplace: the vendor's choice, if there is one."""
+        """Return the vendor plugin's valid choice, or else the must-include and the first available ids."""
         available = fallback(call.available, call.must_include, len(call.available) + len(call.must_include))
         vendor_call = PreferredCall(call.resource, available, tuple(call.must_include), call.size)
         until = asyncio.get_running_loop().time() + VENDORS_SECONDS
@@ -370,7 +370,11 @@ class Decider:
         *,
         plan_seconds: float,
     ) -> DeviceRequest:
-        """Add the NUMA nodes of the container's exclusive CPUs, as planned for NRI or as predicted."""
+        """Add the NUMA nodes of the container's exclusive CPUs to the request.
+
+        If numaplace assigns the CPUs through NRI, it plans them now. Otherwise it predicts which CPUs the
+        kubelet will assign.
+        """
         requester = request.requester
         if requester.pod is None or requester.container is None:
             return request
@@ -398,7 +402,10 @@ class Decider:
         return None
 
     def _move_reservation(self, call: IncomingCall, decision: _Decision) -> None:
-        """Reserve the CPUs beside the chosen devices, so that the next pod of a burst does not take them."""
+        """Move the container's CPU reservation to the NUMA nodes of the chosen devices.
+
+        Otherwise the next pod of a burst could take the CPUs there.
+        """
         request, ids, planner = decision.request, decision.placement.ids, self._planner()
         pod, container = request.requester.pod, request.requester.container
         if planner is None or pod is None or container is None or not request.free_cpus:

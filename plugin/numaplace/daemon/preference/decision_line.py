@@ -29,8 +29,9 @@ def decision_line(
 ) -> Mapping[str, object]:
     """Return the fields.
 
-    ``attribution`` is ``None`` if the call had no current PodResources List by which to identify its pod.
-    ``degraded`` is set if that List was late, or if there was none at all. ``now`` is in seconds, by the
+    ``attribution`` names the pod and container that the GetPreferredAllocation call is for. They are
+    identified from a new PodResources List, so ``attribution`` is ``None`` without a new List. ``degraded``
+    is set if the new List was late, or if the daemon has no List at all. ``now`` is in seconds, by the
     snapshot's clock.
     """
     pod = attribution.pod_key if attribution else None
@@ -72,6 +73,9 @@ def decision_line(
 
 
 def _logged_candidates(choice: MaskChoice) -> list[Candidate]:
-    """Return the first compared sets of NUMA nodes, beginning with the chosen one. There may be hundreds."""
+    """Return the candidate sets of NUMA nodes to log, with the chosen set first.
+
+    A decision may compare hundreds of sets, so only ``MAX_LOGGED_CANDIDATES`` are logged.
+    """
     ordered = sorted(choice.candidates, key=lambda candidate: candidate.mask != choice.mask)
     return ordered[:MAX_LOGGED_CANDIDATES]

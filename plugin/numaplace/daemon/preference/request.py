@@ -16,16 +16,17 @@ from numaplace.core.placement.call import Resource
 Choose = Callable[[Sequence[DeviceId], Sequence[DeviceId], int], Awaitable[Sequence[DeviceId] | None]]
 """Calls a vendor plugin's GetPreferredAllocation with the available ids, the must-include ids and the size.
 
-The available ids are distinct, contain the must-include ids, and are sent in their order. The response is not
-checked, and is ``None`` if the plugin has no preference. Raises ``PeerError`` if the call fails or exceeds
-its time limit.
+The available ids must be distinct, and must contain the must-include ids. They are sent in the given order.
+The response is not checked, and is ``None`` if the plugin has no preference. Raises ``PeerError`` if the call
+fails or exceeds its time limit.
 """
 
 
 class Served(Protocol):
-    """A resource that numaplace serves. The decider reads its current properties for each call.
+    """A resource that numaplace serves. The module ``decider`` reads these properties anew for each call.
 
-    ``facts`` has its devices and settings. ``choose`` is ``None`` if it has no vendor plugin.
+    ``facts`` has the resource's devices and settings. ``choose`` is ``None`` if the resource has no vendor
+    plugin.
     """
 
     @property

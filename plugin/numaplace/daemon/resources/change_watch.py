@@ -17,8 +17,8 @@ LONGEST_BURST_SECONDS = 2.0
 class ChangeWatch:
     """Ends a wait early when a directory changes.
 
-    This only speeds up the next scan. sysfs sends no inotify events, so its changes are found after the
-    timeout.
+    The watch only makes the next scan start sooner, and periodic scans are still needed. sysfs sends no
+    inotify events, so a change in sysfs is found only after the timeout.
     """
 
     def __init__(self, directories: DirectoryWatch) -> None:

@@ -1,4 +1,4 @@
-"""The dependencies and settings that the node passes to each of its resources.
+"""The dependencies and settings that ``daemon.node.Node`` passes to each resource that numaplace serves.
 
 *Steering* publishes some free devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
 (``core.steering``).
@@ -31,8 +31,8 @@ class ResourceSteering(Protocol):
     def acts(self) -> bool:
         """Whether Allocate must await ``deliver_next`` before it responds.
 
-        That method sends the device lists for the next admission. If this property is false, Allocate
-        responds first, and then reports the allocation with ``granted``.
+        ``deliver_next`` sends the kubelet the device lists for the next admission. If this property is false,
+        Allocate responds first, and then reports the allocation with ``granted``.
         """
 
     def preference_requested(self, resource: ResourceName) -> bool:
@@ -61,8 +61,8 @@ class Variables(Protocol):
     ) -> pb.AllocateResponse:
         """Await the response to Allocate, and return it with the variables added.
 
-        Call it before the allocation is recorded in the node's state. It raises only the errors of
-        ``allocation``.
+        Call this method before the allocation is recorded in the node's state. The method raises only the
+        errors of ``allocation``.
         """
 
 

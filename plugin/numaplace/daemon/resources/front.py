@@ -41,12 +41,12 @@ class KubeletFacts:
 
     @property
     def falls_back(self) -> bool:
-        """Whether the kubelet is known to return to a plugin when a newer endpoint disconnects."""
+        """Whether the kubelet is known to call the vendor plugin again after numaplace disconnects."""
         return minor_number(self.version()) >= FALLS_BACK_FROM_MINOR
 
 
 class Front:
-    """One registration in front of a plugin, with the kubelet process that ``kubelet`` identifies.
+    """One registration in front of a vendor plugin. ``kubelet`` identifies the kubelet process that gets it.
 
     A front is registered only once: attaching again creates a new one.
 
@@ -55,9 +55,9 @@ class Front:
       between admissions.
     - ``refusal`` is the reason why the registration failed, or empty.
     - ``bypassed`` is true if a pod got devices without an Allocate call to numaplace.
-    - ``record`` is set only for a kubelet before 1.37, which does not return to the plugin by itself. It
-      describes the node just before numaplace attached, and is needed to hand the resource back
-      (``core.attaching``).
+    - ``record`` is set only for a kubelet before 1.37, which does not switch back to the plugin by itself.
+      The record describes the node just before numaplace attached. It is needed to hand the resource back to
+      the plugin (``core.attaching``).
     """
 
     def __init__(self, kubelet: SocketIdentity) -> None:

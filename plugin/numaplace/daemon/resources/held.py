@@ -16,9 +16,9 @@ from numaplace.core.state.node_state import NodeState
 class HeldDevices:
     """The ids of one resource's devices that are in use.
 
-    Normally the latest PodResources List shows them. But a kubelet that has just started lists no pods for a
-    while, although they run. While the List is empty, the devices in the last List with pods and those in the
-    kubelet's checkpoint count as held.
+    Normally the latest PodResources List shows these ids. But a kubelet that has just started lists no pods
+    for a while, although the pods are running. While the List is empty, a device counts as held if it was in
+    the last non-empty List, or if it is in the kubelet's checkpoint.
     """
 
     def __init__(self, resource: ResourceName, checkpoint: Checkpoint | None) -> None:
@@ -41,7 +41,7 @@ class HeldDevices:
 
 
 def held_device(resource: ResourceName, id_: DeviceId, state: NodeState) -> Device:
-    """Return a placeholder for a device that a pod holds, but that no scan has found.
+    """Return a placeholder for a device that a pod holds, but that no scan of the host has found.
 
     Its NUMA nodes come from the PodResources List. If only the checkpoint has the device, its pod may have
     ended. The placeholder is then unhealthy, so that no other pod gets it.

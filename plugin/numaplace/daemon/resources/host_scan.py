@@ -25,9 +25,9 @@ Its thread keeps running, and the next attempt waits for the same result instead
 class ScanResult:
     """The result of a scan.
 
-    ``trouble`` describes each read that failed although the file may exist, for example for lack of file
-    descriptors, memory or permission, or with an I/O error. ``watch_paths`` are the directories whose changes
-    should cause the next scan (``Source.watch_paths``).
+    ``trouble`` describes each read that failed although the file may exist. Examples are an I/O error, a
+    denied permission, and a lack of file descriptors or memory. ``watch_paths`` are the directories whose
+    changes should cause the next scan (``Source.watch_paths``).
     """
 
     scan: Scan
@@ -38,8 +38,9 @@ class ScanResult:
 class HostScanner:
     """Scans the host on request, and never runs two scans at once.
 
-    Once two consecutive scans have the same result, later scans only repeat the same file reads, until a read
-    returns something else. That detects every change as soon as a full scan would, at a third of the cost.
+    Once two consecutive scans have the same result, the scanner takes a shortcut: it only rereads the files
+    that the last scan read. It runs a full scan again when one of those reads returns something else. The
+    shortcut detects every change as soon as a full scan would, at a third of the cost.
     """
 
     def __init__(self, source: Source, resource: ResourceName) -> None:

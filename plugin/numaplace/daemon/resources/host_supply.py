@@ -49,7 +49,7 @@ MAX_REMOVED = 1024
 _HARDWARE_ID = re.compile(rf"{PCI_ADDRESS.pattern}|GPU-.+")
 """Matches the ids that name the same hardware under every resource: PCI addresses and GPU UUIDs.
 
-In contrast, an id such as ``0`` of another plugin says nothing about numaplace's device ``0``.
+Other ids are not comparable: another plugin's device ``0`` need not be numaplace's device ``0``.
 """
 
 
@@ -78,7 +78,8 @@ class HostSupply:
         self._stable_inputs: object = None
         """The inputs of the last scan, or ``None`` if they must be processed again.
 
-        If they are set and the next scan has the same inputs, its result is not processed.
+        The inputs are the scan's result, the version of the node's state, and the vendor plugins' resources.
+        If the next scan has the same inputs, ``rescan`` skips updating the inventory.
         """
         self._seen: Mapping[DeviceId, Device] = {}
         self._harmless_errors: frozenset[str] = frozenset()
@@ -150,7 +151,10 @@ class HostSupply:
         """``None``, because there is no vendor plugin with a preference."""
 
     async def allocate(self, request: pb.AllocateRequest) -> pb.AllocateResponse:
-        """Respond for devices that are offered or were removed recently. Raises ``PeerError`` for others."""
+        """Return the response to Allocate.
+
+        Raises ``PeerError`` unless each device is offered now or was removed recently.
+        """
         ids = allocated_ids(request)
         devices = [self._find(device_id) for device_id in ids]
         missing = [device_id for device_id, device in zip(ids, devices, strict=True) if device is None]
@@ -183,7 +187,7 @@ class HostSupply:
         """Return the devices that belong to other resources, each with a reason for the log.
 
         The kubelet identifies a device by resource name and id. If two resources offered the same hardware,
-        it would give that to two pods.
+        the kubelet could give that hardware to two pods.
         """
         ours = state.devices.keys() - self._context.external()
 
@@ -265,6 +269,7 @@ class HostSupply:
             self._put(change.inventory.devices)
 
     def _find(self, device_id: DeviceId) -> Device | None:
-        # With a placeholder, the container would start without the device.
+        # Do not return a placeholder. It has no device nodes, so the container would start without the
+        # device.
         tracked = None if device_id in self._never_seen else self._inventory.tracked.get(device_id)
         return tracked.device if tracked else self._removed.get(device_id)

@@ -1,9 +1,10 @@
 """Serves the *marker* ``numaplace.io/numa``: a resource of mock devices that give a container nothing.
 
 *Steering* influences the kubelet's choice of NUMA node through the topology of published devices
-(``core.steering``). Requesting a marker extends that to a container that needs no real device. Markers have a
-topology only during a *turn*, in which the kubelet admits a pod that the binding gate (``numaplace.gate``)
-has announced. Markers are not part of the node's state, so no score or report counts them.
+(``core.steering``). A container that needs no real device can request a marker in order to be steered too.
+Markers have a topology only while the kubelet admits a pod that the binding gate (``numaplace.gate``) has
+announced. That period is called the pod's *turn*. Markers are not part of the node's state, so no score or
+report counts them.
 """
 
 from __future__ import annotations
@@ -24,7 +25,10 @@ from numaplace.daemon.resources.service import ResourceService
 from numaplace.daemon.resources.supply import PutDevices, Supply, allocated_ids
 
 MARKERS = 256
-"""The number of markers. A container needs one, and each device list in a turn has all markers."""
+"""The number of markers. Each container needs one marker.
+
+The number is limited because every device list that is sent during a turn contains all markers.
+"""
 
 
 @lru_cache(maxsize=16)

@@ -1,7 +1,7 @@
 """Detects that another device plugin serves one of numaplace's resources, so that numaplace can wait.
 
-The kubelet calls the plugin that registered last, and accepts device lists from any of them. Registering
-beside a working plugin would therefore take the resource from it.
+The kubelet calls the plugin that registered last, and accepts device lists from any of them. So if numaplace
+registered while another plugin is working, it would take the resource from that plugin.
 
 The kubelet does not report which plugin serves a resource. But a resource has healthy devices only while a
 plugin is connected (``PluginDisconnected`` in the device manager). So another plugin serves the resource if
@@ -43,7 +43,7 @@ RETURN_SECONDS = 30.0
 """How long the other plugin may take to register again after a restart of the kubelet."""
 
 SETTLED_SECONDS = 300.0
-"""For this time after a registration, ``Rival`` ignores devices that pods gain without a call.
+"""For this long after a registration, ``Rival`` ignores devices that pods gain without a call to numaplace.
 
 A restarted kubelet lists its running pods again one by one, with the devices that they already had.
 """
@@ -77,8 +77,8 @@ class OtherPlugins:
     def listens(self, kubelet: SocketIdentity) -> bool:
         """Return whether this kubelet process still runs.
 
-        An unchanged socket does not prove that: a new kubelet may serve PodResources before it replaces the
-        socket.
+        An unchanged socket file is no proof, because a new kubelet may serve PodResources before it replaces
+        that file.
         """
         return some_listener(self._watch.directory, self._watch.kubelet_path.name) and self.kubelet == kubelet
 
@@ -110,7 +110,8 @@ class OtherPlugins:
 class Vacancy:
     """Waits, before the first registration, until no other plugin serves a resource.
 
-    ``taken`` is true while another plugin is known to serve it. ``on_change`` is called when that changes.
+    ``taken`` is true while another plugin is known to serve the resource. ``on_change`` is called when
+    ``taken`` changes.
     """
 
     def __init__(

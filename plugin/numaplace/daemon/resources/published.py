@@ -18,7 +18,7 @@ from numaplace.core.steering.published_topology import is_reported, published_de
 
 
 class PublishedTopology:
-    """Keeps a resource's devices with their real NUMA nodes, and the version that the kubelet is sent."""
+    """Keeps a resource's devices twice: with their real NUMA nodes, and as they are sent to the kubelet."""
 
     def __init__(self, resource: ResourceName, *, clock: Callable[[], float]) -> None:
         self._resource = resource
@@ -26,7 +26,7 @@ class PublishedTopology:
         self.board = DeviceListBroadcaster()
         self.hidden = HiddenDevices()
         self.real_devices: tuple[Device, ...] = ()
-        """The devices with their real NUMA nodes, including the withheld ones."""
+        """The devices with their real NUMA nodes, even if those NUMA nodes are withheld."""
 
     def devices(self) -> DeviceList:
         return self.board.current
@@ -53,7 +53,10 @@ class PublishedTopology:
         return await self.board.delivered(timeout_seconds)
 
     def shown_by(self, allocatable: Allocatable) -> bool:
-        """Return whether the kubelet reports the devices as published, or has no ListAndWatch stream."""
+        """Return whether the kubelet's allocatable devices match the published list.
+
+        The result is also true if the kubelet has no ListAndWatch stream open.
+        """
         return not self.board.followed or is_reported(self._resource, self.board.current.devices, allocatable)
 
     def withheld_per_node(self) -> Mapping[int, int]:

@@ -2,7 +2,7 @@
 
 The devices come from a ``Supply``. A resource registers either with a device list of its own, or as a
 ``Front``: a newer endpoint that forwards calls to a vendor plugin, and sends no list. The second way is
-called *attaching* (``front``).
+called *attaching*, and the module ``front`` explains it.
 
 A *supply* provides one resource's devices and the responses to Allocate, from the host or from a vendor's
 plugin.
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 
 ORDER_WAIT_SECONDS = 5.0
-"""The longest wait for other resources, before the first scan and before registering.
+"""How long a resource waits at most for other resources, before its first scan and before it registers.
 
 With this limit, a driver that hangs blocks only its own resource.
 """
@@ -142,13 +142,16 @@ class RunningResource:
             self._served_elsewhere_changed()
 
     def attach(self, context: ResourceContext) -> None:
-        """Switch to the context of a new ``Node``, and give it the devices. The kubelet notices nothing."""
+        """Switch to the context of a new ``daemon.node.Node`` after a reload, and report the devices to it.
+
+        The kubelet notices nothing. This method has nothing to do with attaching to a vendor plugin.
+        """
         self._on_accepted = context.on_accepted
         self._before_first = context.before_first
         self._kubelet = context.kubelet
         self._vacancy.others = context.others
-        # The new node has seen no Allocate call for the devices that pods already hold. That must not count
-        # as a sign of another plugin.
+        # The new ``Node`` has seen no Allocate call for the devices that pods already hold. That must not
+        # count as a sign of another plugin.
         self._rival.registered()
         self._service.attach(context)
         if self._offered:
@@ -185,14 +188,14 @@ class RunningResource:
         """Stop scanning and registering, but keep responding to calls.
 
         The next daemon is taking over. A further device list or registration from this daemon would replace
-        that of the next daemon.
+        the next daemon's list or registration.
         """
         self._retired = True
         self._registrar.retire()
         await _end(self._supply_task)
 
     async def stop(self) -> None:
-        """End the streams without an empty list and remove the socket."""
+        """End the ListAndWatch streams and remove the socket. No empty device list is sent first."""
         await _end(self._supply_task, self._registration_task)
 
     def _supervised(self, task: str, run: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
@@ -264,7 +267,7 @@ class RunningResource:
                 self._service.in_front = False
 
     async def _run_in_front(self, front: Front) -> None:
-        """Register the front, and serve until it has left the kubelet.
+        """Register the front, and serve until the front has *left*, that is, disconnected from the kubelet.
 
         Cancelling this task takes effect only after the front has left, so the caller must also call
         ``front.end``.

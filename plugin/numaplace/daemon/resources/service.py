@@ -57,7 +57,7 @@ class ResourceService:
         self.attach(context)
 
     def attach(self, context: ResourceContext) -> None:
-        """Use this node's state and decisions from now on."""
+        """Use the node state, decider, steering and variables of ``context`` from now on."""
         self._node_state = context.node_state
         self._decider = context.decider
         self._steering = context.steering
@@ -95,8 +95,8 @@ class ResourceService:
     def use(self, supply: Supply) -> None:
         """Switch to another supply.
 
-        The previous supply still handles Allocate for devices that only it knows, because the kubelet may be
-        about to allocate one.
+        If Allocate names a device that the new supply does not know, the previous supply handles the call.
+        The kubelet may have chosen that device just before the switch.
         """
         if supply is not self._supply:
             self._former, self._supply = self._supply, supply
@@ -110,8 +110,8 @@ class ResourceService:
         self._decider.serves(self.resource, self)
         self._node_state.set_devices(self.resource, devices)
         self.topology.replace(devices)
-        # Attaching does not change the devices by which the kubelet aligns, so steering keeps its plans. That
-        # matters after a boot, when numaplace attaches while many pods arrive.
+        # Attaching does not change the device list that the kubelet has, so steering keeps its plans. Keeping
+        # them matters after a boot, when numaplace attaches while many pods arrive.
         only_attaches = self._supply.front is not None and self._offered in (None, devices)
         self._offered = devices
         if not only_attaches:
@@ -130,7 +130,7 @@ class ResourceService:
             self._steering.reset()
 
     def served_elsewhere(self, *, elsewhere: bool) -> None:
-        """Record whether another plugin serves the resource, so that the kubelet has that plugin's devices.
+        """Record whether another plugin serves the resource. If so, the kubelet has that plugin's devices.
 
         Steering then no longer updates the published list, so the full topology is published first.
         """

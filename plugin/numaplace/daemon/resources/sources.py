@@ -42,7 +42,10 @@ def check_source(resource: ResourceConfig, host: HostConfig) -> None:
 
 
 def numa_lookup_of(relay: RelayConfig, host: HostConfig) -> NumaLookup | None:
-    """Return the lookup for NUMA nodes that a vendor plugin omits, or ``None`` if none is configured."""
+    """Return a lookup that finds a device's NUMA nodes if its vendor plugin does not report them.
+
+    The result is ``None`` if no lookup is configured.
+    """
     if relay.numa_from is None:
         return None if host.topology_file is None else topology_file_lookup(roots_of(host))
     return make_numa_lookup(NumaFromSpec(relay.numa_from.value, relay.numa_file), roots_of(host))

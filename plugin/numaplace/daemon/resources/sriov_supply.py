@@ -62,8 +62,8 @@ class SriovSupply(HostSupply):
             if ids != self._kept and not await self._error_of(partial(self._files.remove_except, ids)):
                 self._kept = ids
         if error := await self._error_of(partial(why_not_writable, self._files.directory)):
-            # This check finds the same problem that made the last write fail, and later checks will notice
-            # when the problem is fixed. So the error of the write need not be kept.
+            # The directory is not writable, which explains any earlier failed write. Forget the error of that
+            # write: this check reports the problem, and a later check will notice when it is fixed.
             self._write_error = ""
         self._report(error or self._write_error)
 

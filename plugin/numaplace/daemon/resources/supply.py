@@ -29,16 +29,18 @@ class Supply(Protocol):
 
     @property
     def external(self) -> bool:
-        """Whether the devices do not come from a scan of the host.
+        """Whether the devices come from somewhere other than a scan of the host, such as a vendor plugin.
 
-        A vendor plugin may send its devices at any time, so other resources do not wait for them.
+        A vendor plugin may send its devices at any time, so other resources do not delay their first scan for
+        an external supply.
         """
 
     @property
     def awaited(self) -> bool:
-        """Whether the vendor plugin has sent no devices yet, or has not returned within its grace period.
+        """Whether the supply is waiting for its vendor plugin, and has no devices to register.
 
-        There is then nothing to register with the kubelet.
+        Either the plugin has sent no devices yet, or it has disconnected and not reconnected within its grace
+        period.
         """
 
     @property
@@ -57,7 +59,7 @@ class Supply(Protocol):
     def unusable(self) -> Ids:
         """The devices that are listed only because containers hold them.
 
-        A new container could not start with one of them.
+        These devices are missing from the host, so a new container could not use them.
         """
 
     @property
@@ -81,7 +83,7 @@ class Supply(Protocol):
         """
 
     async def pre_start(self, request: pb.PreStartContainerRequest) -> pb.PreStartContainerResponse:
-        """Prepare devices for a container that is about to start; ``PeerError`` fails it."""
+        """Prepare devices for a container that is about to start; ``PeerError`` fails the start."""
 
 
 def allocated_ids(request: pb.AllocateRequest) -> Sequence[DeviceId]:

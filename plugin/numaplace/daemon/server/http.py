@@ -59,11 +59,12 @@ class Pages:
     - ``metrics`` renders ``/metrics`` in a thread. Before that, ``refresh`` updates the gauges on the event
       loop.
     - ``ready`` runs on the event loop, and returns whether the daemon is ready, with an explanation.
-    - ``documents`` are the JSON endpoints by path. Each reads its state on the event loop, and returns a
-      function that builds the response in a thread. They can name pods and devices, so only clients on this
-      machine or in this pod may read them.
+    - ``documents`` are the JSON endpoints by path. Each callback reads the daemon's state on the event loop,
+      and returns a function that builds the response in a thread. The responses can name pods and devices, so
+      only clients on this machine or in this pod may read them.
     - ``for_peers`` are the documents that remote clients may also read, if ``is_peer`` accepts their address.
-    - ``preparations`` has, by path, a function that is awaited before that document reads its state.
+    - ``preparations`` maps a document's path to a function that is awaited before the document's callback
+      runs.
     - ``failed`` is called on the event loop with any exception of these callbacks.
     """
 
@@ -88,7 +89,10 @@ _TOO_LARGE = _Page(413, f"the limit is {MAX_REQUEST_BYTES} bytes\n".encode())
 
 
 class HttpServer:
-    """Serves on a listening socket, which it owns, until ``close``. Create it on the event loop."""
+    """Serves on a listening socket until ``close``, which also closes the socket.
+
+    Create the server on the event loop.
+    """
 
     def __init__(
         self, listening: socket.socket, pages: Pages, *, exchange_seconds: float = EXCHANGE_SECONDS
@@ -312,9 +316,9 @@ async def may_read(pages: Pages, path: str, *, client: str, own: str) -> bool:
 def from_here(client: str, own: str) -> bool:
     """Return whether a client is local: at 127.0.0.1, at ::1, or at the listening address ``own``.
 
-    A wildcard listening address matches no client. Other addresses of this host do not count, because
-    sidecars forward remote clients from other loopback addresses (Istio: 127.0.0.6), or from the pod's
-    address.
+    A wildcard listening address matches no client. Other addresses of this host do not count as local. A
+    sidecar proxy forwards the requests of remote clients, and these then come from the pod's address or from
+    another loopback address, such as Istio's 127.0.0.6.
     """
     return _address(client) in (*_LOCAL, _address(own))
 

@@ -19,7 +19,7 @@ _T = TypeVar("_T")
 
 
 class Rendering(Generic[_T]):
-    """Shares the results of ``render``, which must not raise.
+    """Lets concurrent callers share one call of ``render``. That function must not raise.
 
     Each caller of ``next`` gets a result whose rendering began after its call, so no result is stale.
     """

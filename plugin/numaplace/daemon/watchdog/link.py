@@ -34,7 +34,7 @@ RECORD = "watchdog-kill"
 
 
 class Watchdog:
-    """A running watchdog. It does nothing before ``watch``."""
+    """A handle on the running watchdog process. The watchdog kills nothing before ``watch`` is called."""
 
     def __init__(self, beats: socket.socket, *, limit_seconds: float) -> None:
         self._beats = beats
@@ -79,8 +79,8 @@ def running_watchdog(*, limit_seconds: float = LIMIT_SECONDS) -> Iterator[Watchd
         their_stacks, stacks = os.pipe()
         stack.callback(os.close, stacks)
         inherited = (their_beats.detach(), their_stacks)
-        # Block the daemon's signals. The watchdog inherits the signal mask, so a signal that arrives during
-        # its start is not lost, and does not kill it.
+        # Block the daemon's signals. The watchdog inherits the signal mask, so a signal that arrives while
+        # the watchdog starts is not lost, and does not kill the watchdog.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, program.DAEMON_SIGNALS)
         try:
             if os.getpid() == 1:

@@ -1,12 +1,15 @@
 """The watchdog: ``python program.py PID BEATS STACKS LIMIT_SECONDS``.
 
+The watchdog kills the daemon, the process ``PID``, if the daemon's event loop stalls for ``LIMIT_SECONDS``.
+
 ``BEATS`` is the descriptor of a socket on which the daemon's event loop sends heartbeats. Each heartbeat
 holds the path of the *record*, an empty file whose modification time tells the next daemon when the last kill
 happened. ``STACKS`` is the descriptor of a pipe to which the daemon writes its threads' stacks on
 ``STACKS_SIGNAL``.
 
 If the daemon was attached to a vendor's device plugin (``core.attaching``) when it was killed or crashed, the
-watchdog runs ``recover``.
+watchdog runs the module ``recover``. That module makes sure that the kubelet has the plugin's current
+devices.
 
 This file runs in an interpreter of its own on every node. To stay small, it imports nothing of numaplace, and
 little of the standard library: ``json`` and ``threading`` alone would add 0.5 MiB.
@@ -25,7 +28,10 @@ from collections.abc import Callable
 from contextlib import suppress
 
 BEATS_PER_LIMIT = 8
-"""The number of heartbeats within the limit. A silent daemon is probed at the same interval."""
+"""The number of heartbeats that the daemon sends in ``LIMIT_SECONDS``.
+
+While heartbeats are missing, the watchdog reads the daemon's ``Activity`` at the same interval.
+"""
 
 DAEMON_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 """The signals that the daemon handles. The watchdog starts with them blocked."""
@@ -45,7 +51,7 @@ _REPORT_SECONDS = 3.0
 _STACKS_SECONDS = 1.0
 """The stacks have no end marker: they count as complete after a pause of this length."""
 _STACKS_BYTES = 10_000
-"""Container runtimes split log lines above 16 KiB."""
+"""The size limit of the logged stacks. Container runtimes split log lines above 16 KiB."""
 _PATH_BYTES = 4096
 _CONTINUE_SECONDS = 2
 _EXIT_POLL_SECONDS = 0.01
@@ -79,10 +85,10 @@ def _stat(directory: str) -> list[bytes]:
 def stalled_seconds(before: Activity, after: Activity, *, interval_seconds: float) -> float:
     """Return how much of an interval without a heartbeat counts towards the limit.
 
-    A daemon that waits for a CPU, or reads its evicted pages back, is only slow, and a restart would make it
-    slower. For such a daemon, only the CPU time that it got counts. For example, if it gets 2 % of a core,
-    0.02 s of each second count. An endless loop still reaches the limit that way. It is enough that any one
-    thread waits for a CPU, because that thread may hold the GIL.
+    A daemon that waits for a CPU, or for memory pages to be read from disk, is only slow, and a restart would
+    make it slower. For such a daemon, only the CPU time that it got counts. For example, if it gets 2 % of a
+    core, 0.02 s of each second count. An endless loop still reaches the limit that way. The daemon counts as
+    waiting for a CPU if any one of its threads does, because that thread may hold the GIL.
     """
     is_working = after.runnable or after.major_faults > before.major_faults
     if after.stopped or not is_working:
@@ -127,7 +133,8 @@ def _wait_for_stall(pid: int, beats: int, *, limit_seconds: float) -> tuple[byte
     before: Activity | None = None
     while stalled < limit_seconds:
         timer.postpone()
-        # A punctual heartbeat comes just after one interval, and should not cause a probe.
+        # A punctual heartbeat comes just after one interval, so wait a little longer before treating it as
+        # missing.
         if _is_readable(beats, timeout_seconds=interval_seconds * (1.25 if before is None else 1)):
             if not (beat := os.read(beats, _PATH_BYTES)):
                 return record, False
@@ -219,7 +226,10 @@ def _send(pid: int, number: int) -> None:
 
 
 def recover(plugin_directory: bytes) -> None:
-    """Run ``recover`` for a device-plugin directory, and wait for it. Its calls have deadlines."""
+    """Run the module ``recover`` for a device-plugin directory in a new process, and wait until it exits.
+
+    The wait needs no timeout, because each call that the module makes has a deadline.
+    """
     # -P keeps the working directory out of the module search path.
     command = [sys.executable, "-Pm", "numaplace.daemon.watchdog.recover", os.fsdecode(plugin_directory)]
     # In PID 1, the handler of SIGCHLD may reap the process first.

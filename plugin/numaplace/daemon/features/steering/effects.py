@@ -18,6 +18,6 @@ Granted = tuple[ResourceName, frozenset[DeviceId]]
 SteeredGrants = partial(Recent[Granted, WithoutSteering | None], limit=512)
 """Maps recent Allocate calls to where the kubelet alone would have placed their devices.
 
-It has only calls during which the resource's topology was withheld. The value is ``None`` if steering did not
-change the NUMA nodes.
+The map contains only the calls during which the resource's topology was withheld. The value is ``None`` if
+steering did not change the NUMA nodes.
 """

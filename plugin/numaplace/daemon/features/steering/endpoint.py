@@ -32,8 +32,9 @@ class SteeringView:
     """The inputs of the response. Immutable, so that a thread can render it.
 
     ``hidden`` has the devices that are published without their topology now. ``status`` is ``None`` if
-    steering is off. ``gate`` describes the use of the binding gate, which denies pods even while steering is
-    off. ``node`` is ``None`` before the kubelet's first PodResources List.
+    steering is off. ``gate`` has statistics on the gate's requests. It can be set while steering is off,
+    because the gate then still denies pods that the kubelet would reject. ``node`` is ``None`` before the
+    kubelet's first PodResources List.
     """
 
     mode: SteeringMode
@@ -44,14 +45,14 @@ class SteeringView:
 
 
 def hidden_nodes(devices: Iterable[Device], published: Iterable[Device]) -> HiddenNodes:
-    """Return the true NUMA nodes of the devices that are published without them."""
+    """Return the true NUMA nodes of each device that is published without its topology."""
     shown = {device.id: device.nodes for device in published}
     hidden = {device.id: device.nodes for device in devices if shown.get(device.id) != device.nodes}
     return {id_: hidden[id_] for id_ in sorted(hidden, key=natural_key) if id_ in shown}
 
 
 class Served(Protocol):
-    """A resource in service (``daemon.resources.service``)."""
+    """A resource that numaplace serves to the kubelet (``daemon.resources.service``)."""
 
     @property
     def real_devices(self) -> tuple[Device, ...]: ...

@@ -27,7 +27,7 @@ from numaplace.metrics.labels import SteeringFailure
 
 
 class Controller(Protocol):
-    """The state that both modes share, and that outlives a change of mode."""
+    """The steering controller, as a mode sees it. Its state is shared, and survives a change of mode."""
 
     context: SteeringContext
     settings: Settings
@@ -77,11 +77,11 @@ class Mode(ABC):
 
     @abstractmethod
     def interrupt(self, decided: Decided) -> None:
-        """Note that the controller has published true topology, for this reason."""
+        """Note that the controller has published true topology. ``decided`` has the reason."""
 
     @abstractmethod
     def without_steering(self, granted: Granted) -> WithoutSteering | None:
-        """Return where the kubelet alone would have placed the devices, if on other NUMA nodes."""
+        """Return where the devices would be without steering; ``None`` unless that is on other NUMA nodes."""
 
     @property
     def requests_source(self) -> str:
@@ -92,7 +92,7 @@ class Mode(ABC):
         return None
 
     def due_seconds(self) -> Iterable[float]:
-        """Return the times at which ``at_rest`` is due although nothing has changed."""
+        """Return the times at which the controller must call ``at_rest`` even if nothing has changed."""
         return ()
 
     def is_unaffected(self, pod: PodKey) -> bool:
@@ -101,12 +101,18 @@ class Mode(ABC):
 
     @property
     def busy(self) -> bool:
-        """Whether admissions follow a plan, so that the controller need not read the kubelet's files."""
+        """Whether planned admissions are in progress. The controller then does not call ``at_rest``.
+
+        It also does not read the kubelet's checkpoint in that time.
+        """
         return False
 
     @property
     def awaited_pods_bound(self) -> bool:
-        """Whether all awaited pods are bound, so that ``pods_changed`` must be called without delay."""
+        """Whether the API server now shows all pods as bound whose binding this mode was waiting for.
+
+        ``pods_changed`` must then be called without delay.
+        """
         return False
 
     def preference_requested(self, resource: ResourceName) -> bool:
@@ -117,7 +123,7 @@ class Mode(ABC):
         """Note the response to GetPreferredAllocation, before it is sent."""
 
     async def before_grant(self, granted: Granted) -> None:  # noqa: B027 - optional
-        """Delay an Allocate call for a part of its deadline, if that gives time to plan for the next pod."""
+        """Delay the response to Allocate briefly, if the mode can use the time to plan for the next pod."""
 
     def pod_rejected(self, pod: Pod) -> None:  # noqa: B027 - optional
         """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""

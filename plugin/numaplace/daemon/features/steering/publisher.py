@@ -3,14 +3,15 @@
 A *withheld set* names the NUMA nodes whose free devices are published without topology (``core.steering``).
 When ListAndWatch has sent a device list, the kubelet has not necessarily applied it yet. The kubelet applies
 a resource's lists in order, and writes a checkpoint after each (``genericDeviceUpdateCallback``). After
-several lists in a short time, the kubelet can be behind. So the publisher then calls GetAllocatableResources,
-which shows the topology that the kubelet has.
+several lists in a short time, the kubelet can be behind. In that case the publisher calls
+GetAllocatableResources, which shows the topology that the kubelet has.
 
-That call would make each admission of a burst a third slower, so a single list is confirmed more cheaply.
-From GetPreferredAllocation until the response to Allocate, only a device list makes the kubelet write a
-checkpoint. A new checkpoint in that time is therefore the *receipt* for the list. If another plugin sends a
-list in the same milliseconds, its checkpoint is mistaken for the receipt. If a pod is misplaced as a result,
-the plans for the remaining pods of the burst are dropped (``core.steering.queue``).
+Calling GetAllocatableResources would make each admission in a burst of pods a third slower. So a single list
+is confirmed in a cheaper way. From GetPreferredAllocation until the response to Allocate, only a device list
+makes the kubelet write a checkpoint. A new checkpoint in that time is therefore the *receipt* for the list.
+If another plugin sends a list in the same milliseconds, the checkpoint for that list is mistaken for the
+receipt. If a pod is misplaced as a result, the plans for the remaining pods of the burst are dropped
+(``core.steering.queue``).
 """
 
 from __future__ import annotations
@@ -72,14 +73,16 @@ class Publisher:
     ) -> bool:
         """Publish another withheld set. Return ``False`` if the kubelet does not apply a device list in time.
 
-        ``least_seconds`` raises the timeout for each list. It is used between admissions, when no pod waits.
+        ``least_seconds`` is a minimum for the timeout of each list. Callers set it between admissions, when
+        no pod waits.
 
-        If ``freed_too`` is false, devices that have become free since the last list keep their topology,
-        because a container that was placed on their NUMA node may be about to get them.
+        If ``freed_too`` is false, devices that have become free since the last list keep their topology. The
+        reason is that the kubelet may have just placed a container on their NUMA node, and may be about to
+        allocate them.
 
         If several resources change, the change takes two steps. First, the NUMA nodes that are no longer
         withheld get their topology back. Once the kubelet has applied that, the new NUMA nodes are withheld.
-        A single resource needs only one list.
+        If only one resource changes, one list is enough.
         """
         self._changes += 1
         this_change = self._changes
@@ -133,7 +136,8 @@ class Publisher:
         self._used, earlier = dict(chosen), self._recent()
         # Devices that running pods hold lose their topology too. Any pod may end during the planned
         # admission, and its devices would then draw the planned pod to a withheld NUMA node. A restarted
-        # kubelet needs the topology of these devices, so it is restored when the old kubelet's stream ends.
+        # kubelet needs the topology of these devices, so their topology is restored when the old kubelet's
+        # stream ends.
         self._publish(following, recorded_too=True)
         sent, next_checkpoint = self._recent(), self._context.next_checkpoint
         if in_call and not earlier and len(sent) == 1 and next_checkpoint is not None:
@@ -173,9 +177,10 @@ class Publisher:
         If only one list was sent recently, it is enough that the list has been written to the stream, unless
         ``always_confirm`` is set. Otherwise GetAllocatableResources must show the new topology.
 
-        The lists that are recent when this call begins, and the lists that were sent at the times ``sent``,
-        count as recent until the call ends. The reason is that a daemon that is short of CPU may write a list
-        long after it has published it.
+        A list is *recent* for ``Times.recent_seconds`` after it was published. ``sent`` has the times of the
+        lists to confirm; by default, these are the lists that are recent when this call begins. They count as
+        recent until the call ends, because a daemon that is short of CPU may write a list to the stream long
+        after publishing it.
         """
         resources, recent = tuple(self._context.resources().values()), sent or self._recent()
         seconds = max(self._times.delivery_seconds, least_seconds)

@@ -1,4 +1,4 @@
-"""Detects that no pod is under admission, and requests the PodResources Lists that prove it."""
+"""Detects that the kubelet is admitting no pod, by calling List of its PodResources API."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from numaplace.util.errors import PeerError
 class Quiescence:
     """Tracks when the kubelet was last active, and when the next List is due.
 
-    It requests two Lists after a burst of admissions. After that, the poller's periodic Lists are enough.
+    After a burst of admissions, this class requests two Lists. From then on, it relies on the Lists that the
+    daemon polls periodically anyway.
     """
 
     def __init__(self, context: SteeringContext) -> None:
@@ -24,7 +25,7 @@ class Quiescence:
         self._expected_at: float | None = None
 
     def expect(self) -> None:
-        """Schedule a List soon, because a pod is arriving that the kubelet may admit without calling us."""
+        """Schedule a List soon, because the kubelet may admit an arriving pod without calling numaplace."""
         if self._expected_at is None:
             self._expected_at = self._clock() + self._times.expected_seconds
 
@@ -47,7 +48,10 @@ class Quiescence:
 
     @property
     def proved(self) -> bool:
-        """Whether no pod that may request devices can be under admission, even with a slow vendor plugin."""
+        """Whether it is certain that the kubelet is admitting no pod that may request devices.
+
+        This is stricter than ``quiet``: it allows for an admission that waits for a slow device plugin.
+        """
         return self.quiet and self._may_be_admitting_until() is None
 
     @property

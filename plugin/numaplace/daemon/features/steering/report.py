@@ -30,17 +30,20 @@ ALLOCATION_DEPENDENT = frozenset(
         Reason.UNDER_ADMISSION,
     }
 )
-"""Reasons that change with the pods' allocations. Only the metrics and ``/steering`` show them."""
+"""The reasons for not steering that come and go as pods are admitted and end.
+
+They are not logged. Only the metrics and ``/steering`` show them.
+"""
 
 
 class TransientCause(StrEnum):
-    """Causes of transient states, which are not logged."""
+    """The causes for which steering pauses only briefly. These pauses are not logged."""
 
     UNDECIDED = "nothing has been decided yet"
     CHANGED = "devices or settings have just changed"
     NO_LIST = "PodResources has not responded yet"
     STOPPED = "steering is not running"
-    STARTED = ""  # Matches ``Reason.KUBELET_STARTED`` without a clause.
+    STARTED = ""  # Matches a refusal with ``Reason.KUBELET_STARTED`` that gives no further detail.
 
 
 _TRANSIENT_CAUSES = frozenset(TransientCause)

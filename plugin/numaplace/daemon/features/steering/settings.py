@@ -24,7 +24,8 @@ class Settings:
 
     - ``on`` says whether steering is enabled.
     - ``choice`` has the strategies and the configured requests.
-    - ``kubelet_versions`` are the kubelet's minor versions on which to steer although they are not tested.
+    - ``kubelet_versions`` allows steering on minor versions of the kubelet that numaplace was not tested
+      with.
     - ``deadline_seconds`` bounds the time that steering adds to one Allocate call.
     - Steering stops while the latest PodResources List is older than ``stale_seconds``.
     - ``gate`` says whether the binding gate is in use. Topology is then withheld only while a pod that the
@@ -42,7 +43,7 @@ class Settings:
     live_list: bool = True
 
     def only_add_plugins_to(self, before: Settings) -> bool:
-        """Return whether the only change is that numaplace has found further vendor plugins' resources."""
+        """Return whether the only change since ``before`` is that vendor plugins have added resources."""
         known = before.choice.vendor_chooses
         without_them = replace(self, choice=replace(self.choice, vendor_chooses=known))
         return self.choice.vendor_chooses > known and without_them == before

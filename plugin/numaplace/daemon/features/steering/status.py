@@ -13,10 +13,14 @@ class SteeringStatus:
     """The kubelet's configuration, the decision in effect, and the state of the circuit breaker.
 
     The circuit breaker suspends steering after a pod was rejected while topology was withheld.
-    ``held_off_seconds`` is the time until it closes, or ``None`` if it is closed. ``trips`` counts how often
-    it has opened. ``requests_source`` says where the possible requests come from: ``declared`` in the
-    configuration, ``seen`` on the node, or ``none``. ``quiet`` means that a PodResources List shows no pod
-    under admission.
+    ``held_off_seconds`` is the remaining time of that suspension, or ``None`` if there is no suspension.
+    ``trips`` counts these suspensions.
+
+    If steering does not know the next pod, it plans for all resource requests that pods may make.
+    ``requests_source`` says how these requests are known: they are ``declared`` in the configuration, or were
+    ``seen`` on the node. Otherwise it is ``none``.
+
+    ``quiet`` means that a PodResources List shows no pod under admission.
     """
 
     known: KnownKubelet

@@ -9,8 +9,8 @@ the API server, which can take long. Until then the pod's devices look free. If 
 without topology, the kubelet would reject the running pod.
 
 So steering waits until List shows every device in the kubelet's checkpoint. If the checkpoint cannot be read,
-it waits for every device that was in use before the restart. It does not wait for pods that have ended
-according to the API server.
+steering waits until List shows every device that was in use before the restart. Steering does not wait for
+pods that have ended according to the API server.
 """
 
 from __future__ import annotations
@@ -95,14 +95,14 @@ class Suspension:
     def begin(self) -> None:
         """Record that steering or the kubelet has started now.
 
-        Steering can start long after the daemon, if the daemon had to wait for its predecessor.
+        Steering can start long after the daemon, if the daemon had to wait for the previous daemon to stop.
         """
         self._began_at = self._context.clock()
 
     def is_about_to_end(self, settings: Settings) -> bool:
-        """Return whether the suspension is only the short one with which every start begins.
+        """Return whether steering is suspended only because the daemon or the kubelet has just started.
 
-        In that time, steering waits for the kubelet's configuration and for PodResources Lists.
+        That suspension is short: steering waits for the kubelet's configuration and for PodResources Lists.
         """
         if not settings.on or self._context.clock() - self._began_at >= self._context.times.start_seconds:
             return False
@@ -174,7 +174,7 @@ class Suspension:
         return refused(Reason.KUBELET_UNTESTED, what) if what else None
 
     def released(self) -> IdsByResource:
-        """Return the checkpoint's devices whose pods the API server shows to have ended."""
+        """Return the devices in the checkpoint that belong to ended pods, according to the API server."""
         context, containers = self._context, self._checkpoint.containers
         if not containers or context.pods is None or not context.pods.watching:
             return {}

@@ -17,15 +17,17 @@ class Times:
     - A PodResources List is requested ``after_activity_seconds`` after an Allocate call, when the container
       has its CPUs and memory. A List is also requested ``expected_seconds`` after the API server has
       announced a pod, because the kubelet admits that pod within milliseconds.
-    - Lists are at least ``between_lists_seconds`` apart, and ``list_retry_seconds`` after a failure.
+    - Lists are at least ``between_lists_seconds`` apart. A failed List is retried after
+      ``list_retry_seconds``.
 
     Device lists:
 
-    - ``delivery_seconds`` is the timeout for writing a list to the stream; some hundred devices take one or
-      two milliseconds. ``confirm_seconds`` is the timeout until GetAllocatableResources shows that the
-      kubelet has applied the list. While no admission waits, both timeouts are raised to ``at_rest_seconds``,
-      because a busy machine may take that long.
-    - If no new checkpoint confirms a list within ``receipt_seconds``, GetAllocatableResources is called.
+    - ``delivery_seconds`` is the timeout for writing a list to the stream; a list of a few hundred devices
+      takes one or two milliseconds. GetAllocatableResources must then show within ``confirm_seconds`` that
+      the kubelet has applied the list. While no admission waits, both timeouts are raised to
+      ``at_rest_seconds``, because a busy machine may take that long.
+    - The kubelet writes its checkpoint after applying a list. If it has not done so within
+      ``receipt_seconds``, the list is confirmed with GetAllocatableResources instead.
     - For ``recent_seconds`` after a list is sent, steering assumes that the kubelet may not have applied it
       yet. That is much longer than the kubelet needs.
     - A failed delivery is retried after ``set_retry_seconds``.
@@ -37,17 +39,19 @@ class Times:
     - After the kubelet's start, steering waits at most ``restart_seconds`` until List shows the devices in
       the checkpoint. The limit is needed because List never shows the devices of a pod that was deleted while
       the kubelet was down.
-    - Bindings wait for steering only in the first ``start_seconds`` of the kubelet or the daemon.
+    - A pod's binding may be delayed until steering is ready, but only within ``start_seconds`` after the
+      kubelet or the daemon has started.
 
     Pods that the binding gate has announced:
 
     - A pod is overdue if it is not bound within ``arrival_seconds`` after it was allowed. While other pods
       are being admitted, that limit extends up to ``admission_seconds``. A bound pod is overdue if the
       kubelet makes no progress for ``admission_seconds``.
-    - List is polled every ``slow_poll_seconds``, and every ``least_pause_seconds`` once all admissions may be
-      complete.
+    - List is polled every ``slow_poll_seconds``. Once all admissions may be complete, it is polled every
+      ``least_pause_seconds``.
     - Planning is abandoned after ``plan_seconds``.
-    - The last planned Allocate call waits up to ``hold_seconds`` if that lets further pods be planned.
+    - The response to the last planned Allocate call is delayed for up to ``hold_seconds``, if further pods
+      can be planned in that time.
     """
 
     quiet_seconds: float = QUIET_SECONDS

@@ -4,8 +4,9 @@ The variables tell a container the CPUs and NICs of each of its GPUs (``core.var
 
 The kubelet calls Allocate for a container's resources in random order. If several responses have the same
 variable, a random response wins at each start of the container (``deviceRunContainerOptions``). So a later
-response cannot correct an earlier one, and a response has only final values: the GPUs' variables once all
-GPUs are known, and the NICs' variables once all NICs are known too.
+response cannot correct an earlier one, and each response may contain only final values. The GPUs' variables
+are set once all of the container's GPUs are known. The NICs' variables are set once all of its NICs are known
+too.
 
 For example, a container requests GPUs and VFs. If the GPUs are allocated first, their response has the GPUs'
 variables, and the response for the VFs has all variables. If the VFs are allocated first, their response has
@@ -104,8 +105,9 @@ class VariablesFeature(Feature):
             found = await self._search(call)
         for response in allocated.container_responses:
             envs = response.envs
-            # If any plugin sets one of these variables, numaplace never sets that variable. A value in
-            # another resource's response would compete with the plugin's.
+            # If any plugin sets one of these variables, numaplace never sets that variable. Otherwise the
+            # kubelet would choose at random between the plugin's value and numaplace's value in another
+            # resource's response.
             self._set_by_plugins.update(NAMES.intersection(envs))
             for name in found.keys() - self._set_by_plugins:
                 envs[name] = found[name]
@@ -125,12 +127,13 @@ class VariablesFeature(Feature):
         if IDS in present and NIC_PCI in present:
             return {}
         found: Found = {}
-        # Not ``patient_timeout``: the runtime's deadline also runs while the daemon waits for a CPU.
+        # ``patient_timeout`` would not count the time in which the daemon waits for a CPU. The container
+        # runtime's deadline does count that time, so use a plain timeout.
         limit = asyncio.timeout(limit_seconds)
         await self._guarded(self._at_creation(found, pod, container), limit, pod="/".join(key))
         if IDS in present and present[IDS] != found.get(IDS):
-            # The container's variables describe other GPUs, so further variables would not match their
-            # entries.
+            # The container already has variables that list different GPUs. Any variable that was added now
+            # would not match that list.
             return {}
         return {variable: value for variable, value in found.items() if variable not in present}
 
@@ -184,7 +187,8 @@ class VariablesFeature(Feature):
         try:
             await self._add_all(found, recipient, served_later=state.devices.keys() - state.served_by_others)
         except OmittedError as error:
-            # NRI sees the devices of all plugins, and adds the rest at the container's creation.
+            # Devices that numaplace does not allocate are no problem if NRI is on. At the container's
+            # creation, the devices of all plugins are known, and ``missing`` adds the remaining variables.
             if error.reason is not Omission.NOT_RELAYED or self.services.config().nri.mode is NriMode.OFF:
                 raise
 
@@ -236,7 +240,8 @@ class VariablesFeature(Feature):
     async def _devices_of(self, recipient: Recipient) -> Held:
         """Return the ids of the container's devices from device plugins and from DRA, by resource.
 
-        A requested GPU or NIC resource that is not allocated yet has an empty set.
+        If the container requests a GPU or NIC resource that is not allocated yet, that resource maps to an
+        empty set.
         """
         held = ids_by_resource((*recipient.devices, *await self._claimed(recipient)))
         limits = recipient.container.limits

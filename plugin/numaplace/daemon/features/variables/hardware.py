@@ -1,4 +1,4 @@
-"""Turns a container's device ids into GPUs and NICs. The host is read in threads."""
+"""Looks up the GPUs and NICs behind a container's device ids. The host's files are read in threads."""
 
 from __future__ import annotations
 
@@ -57,7 +57,8 @@ class Hardware:
     async def find_switch_ports(self) -> None:
         """Read the NICs' Vital Product Data, which identifies the ports that only manage NVSwitches.
 
-        This runs before the first pod arrives, because it can take longer than the time limit of Allocate.
+        This method runs before the first pod arrives, because the reading can take longer than the time limit
+        of Allocate.
         """
         await in_thread(self._switch_ports.read_ahead, name="switch-ports")
 
@@ -67,7 +68,7 @@ class Hardware:
     def note_reply(self, call: DeviceBlock, reply: pb.AllocateResponse) -> None:
         """Remember the RDMA devices in the resource's latest Allocate response.
 
-        They identify the NICs if the device ids do not.
+        The RDMA devices are used to find the NICs if the device ids cannot be mapped to PCI addresses.
         """
         self._responses[call.resource] = frozenset(call.ids), rdma_devices_in(reply)
 
@@ -100,7 +101,7 @@ class Hardware:
         return nics if privileged else [replace(nic, rdma_names=()) for nic in nics]
 
     def can_request(self, resource: ResourceName) -> bool:
-        """Return whether the resource is the RDMA shared plugin's, and numaplace may call that plugin."""
+        """Return whether the RDMA shared device plugin serves the resource, and numaplace may call it."""
         excluded = accepted(self._services.config().relay.exclude, resource)
         return self.has_rdma and not excluded and self.located(resource).plugin is SHARED_RDMA
 
@@ -134,7 +135,10 @@ class Hardware:
         return await request_rdma_devices(resource, directory) if self.can_request(resource) else []
 
     def _stated(self, resource: ResourceName, ids: Collection[DeviceId], kind: DeviceKind) -> list[Function]:
-        """Return the devices as numaplace's scan, their plugin, their DRA driver or the kubelet has them."""
+        """Return the facts that are already known about the devices, without reading the host.
+
+        The facts come from numaplace's scan, the devices' plugin, their DRA driver or the kubelet.
+        """
         state = self._services.state.now
         records = state.devices.get(resource) or state.claims.devices.get(resource)
         if records is None:

@@ -6,7 +6,7 @@ from numaplace.metrics.labels import Omission
 
 
 class OmittedError(Exception):
-    """The remaining variables cannot be known. The container keeps those that were found before."""
+    """Some variables cannot be computed. The container still gets the variables that were already found."""
 
     def __init__(self, reason: Omission, detail: str) -> None:
         super().__init__(detail)

@@ -1,7 +1,8 @@
 """Finds the container of an Allocate call.
 
-This module reads the *List* (the kubelet's PodResources response with all pods), the pods' specs and the
-kubelet's checkpoint, and ``core.variables.recipient`` evaluates them.
+The call itself names no container. This module reads the *List* (the kubelet's PodResources response with all
+pods), the pods' specs and the kubelet's checkpoint. ``core.variables.recipient`` derives the container from
+these inputs.
 """
 
 from __future__ import annotations
@@ -26,8 +27,9 @@ SPECS_SHARE = 0.2
 class Recipients:
     """Finds the *recipient* of each Allocate call: the container that gets the devices.
 
-    An init container appears in no PodResources List, and the kubelet writes it to the checkpoint only after
-    its last Allocate call. So this class remembers an init container's earlier calls, for one pod at a time.
+    An init container appears in no PodResources List, and the kubelet writes its devices to the checkpoint
+    only after the container's last Allocate call. So this class remembers an init container's earlier calls,
+    for one pod at a time.
     """
 
     def __init__(self, services: NodeServices) -> None:
@@ -36,7 +38,10 @@ class Recipients:
         self._unlisted: Unlisted = {}
 
     def forget_ended(self) -> None:
-        """Forget a pod that is no longer listed, because a static pod returns with the same UID."""
+        """Forget the remembered calls once their pod is no longer listed.
+
+        A static pod is recreated with the same UID, and the new pod must not inherit these calls.
+        """
         if self._pod not in self._services.state.now.listed.entries:
             self._pod, self._unlisted = None, {}
 

@@ -1,10 +1,13 @@
 """Finds the NICs behind a resource of the RDMA shared device plugin (Mellanox/k8s-rdma-shared-dev-plugin).
 
 That plugin's device ids are just the numbers from 0, and each id gives a container all NICs of the resource.
-Only the plugin's response to Allocate names these NICs, and the kubelet may make that call after the call for
-the GPUs. The plugin's Allocate keeps no state and ignores the ids (``resourceServer.Allocate``), so numaplace
-makes that call itself, without any id. That call is harmless: a response for no device cannot reserve
-anything for a container.
+Only the plugin's response to Allocate names these NICs, and the kubelet may allocate this resource after the
+container's GPUs. That is too late for the environment variables that tell a container the NICs of each GPU
+(``core.variables``).
+
+The plugin's Allocate keeps no state and ignores the ids (``resourceServer.Allocate``), so numaplace calls
+Allocate itself, without any id. The extra call is harmless: a response for no device cannot reserve anything
+for a container.
 """
 
 from __future__ import annotations

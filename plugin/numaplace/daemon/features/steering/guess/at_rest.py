@@ -1,7 +1,7 @@
 """Computes the withheld set "at rest", that is, between admissions. ``core.steering`` defines the terms.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes.
+NUMA nodes. The *withheld set* names the NUMA nodes whose devices are published in this way.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from numaplace.daemon.features.steering.settings import Settings
 
 @dataclass(frozen=True, slots=True)
 class AtRest:
-    """The inputs of a decision between admissions. Equal inputs need no new decision.
+    """The inputs of a decision between admissions. While they stay equal, no new decision is needed.
 
     ``quiet`` means that no pod has been under admission for a while. ``proved`` is stronger, and means that
     no pod can be under admission now, even with a slow vendor plugin. ``known`` names the pods whose specs
@@ -82,7 +82,7 @@ class AtRest:
     def may_follow(self, now: Withheld, following: Withheld) -> bool:
         """Return whether the published set may change from ``now`` to ``following``.
 
-        Withholding fewer NUMA nodes requires only that the node is ``quiet``. Withholding any further NUMA
-        node requires that ``proved`` is true.
+        If ``following`` only stops withholding some NUMA nodes, it is enough that ``quiet`` is true. If it
+        withholds any additional NUMA node, ``proved`` must be true.
         """
         return self.proved or (self.quiet and first_step(now, following) == following)

@@ -4,11 +4,13 @@ The *withheld set* names the NUMA nodes whose free devices are published without
 picks other NUMA nodes. ``core.steering`` explains this *steering*, and the *binding gate*.
 
 - **In Allocate** the set for the next admission is computed and sent before the response, because the kubelet
-  admits the next pod right after it. That needs a PodResources List that was requested after the kubelet's
-  call.
-- **At rest**, that is, when a List shows that no pod is under admission, the set is updated for other
-  changes: pods without numaplace's devices, deleted pods, and unhealthy devices.
-- In between, nothing new is withheld. If the published set is no longer safe, true topology replaces it.
+  admits the next pod right after it. The computation needs a PodResources List that was requested after the
+  kubelet's call.
+- **At rest**, that is, when a List shows that no pod is under admission, the set is updated for changes that
+  cause no Allocate call: a pod without numaplace's devices has arrived, a pod was deleted, or a device has
+  become unhealthy.
+- At all other times, no further NUMA node is withheld. If the published set could harm a pod that may arrive,
+  all devices are published with their topology again.
 """
 
 from __future__ import annotations
@@ -90,7 +92,8 @@ class Guessing(Mode):
         requests = self._possible.update(model, settings)
         if self._quiescence.busy:
             if requests != self._requests and self._publisher.withheld:
-                # Another request may be next, and the published set was not checked with it.
+                # The possible requests have changed, and the published set was not checked against the new
+                # ones.
                 controller.publish_true_topology(refused(Reason.UNDER_ADMISSION))
             return
         incoming_pods = self._possible.incoming_pods()
@@ -142,7 +145,7 @@ class Guessing(Mode):
         freed_too: bool = True,
         least_seconds: float = 0.0,
     ) -> None:
-        """Publish a decision; ``NoSetError`` if the kubelet does not accept the lists in time."""
+        """Publish a decision. Raise ``NoSetError`` if the kubelet does not apply the device lists in time."""
         basis = None if decided.state is None else InForce(decided.decision, model, decided.state)
         if basis is not None and self._is_invalid(basis, requests):
             self._quiescence.expect()

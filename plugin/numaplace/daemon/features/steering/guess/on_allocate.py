@@ -56,7 +56,7 @@ class NextDecision:
 
 
 class NextAdmission:
-    """Decides on the next admission during an Allocate call.
+    """Chooses, during an Allocate call, the withheld set for the pod that the kubelet admits next.
 
     The state of the node must already include the devices of that call.
     """
@@ -133,11 +133,13 @@ class NextAdmission:
     ) -> None:
         """Report whether steering has changed the grant's NUMA nodes.
 
-        The comparison is deferred, because delivering the next set is more urgent.
+        The comparison runs later on the event loop, because sending the next withheld set to the kubelet is
+        more urgent.
         """
         found = possible_holdings_of(snapshot, grant)
         if len(found[0].held) > 1:
-            # The Topology Manager decided on the container before its first resource was granted.
+            # The container already has devices of another resource. The Topology Manager chose its NUMA nodes
+            # before that first grant, so compare with the decision that was published then.
             basis = self._container_basis
         elif not self._is_decided_with_pod(grant):
             self._is_counted = False
@@ -170,9 +172,10 @@ def _without_steering(
 ) -> WithoutSteering | None:
     """Return where the grant would be without steering, if that is on other NUMA nodes.
 
-    The result comes from the forecast for a known request that has the same number of devices, and that was
-    steered to ``mask``. If no requests are known at all, it comes from a prediction for a pod that requests
-    only these devices.
+    The decision in ``basis`` has a forecast for each request that it was computed for. This function uses the
+    first forecast that has ``count`` devices of the resource, and that steers to the NUMA nodes in ``mask``.
+    If the decision has no forecasts at all, the function predicts the admission of a pod that requests only
+    these devices.
     """
     known = [
         forecast

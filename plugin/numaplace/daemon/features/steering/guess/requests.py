@@ -1,7 +1,7 @@
-"""The requests that may arrive, and the pods that are about to be admitted.
+"""Tracks which resources future pods may request, and which pods are about to be admitted.
 
-Without knowing the next pod, steering (``core.steering``) must publish device topology that suits all of
-these requests.
+If steering (``core.steering``) does not know the next pod, it must publish device topology that suits every
+possible request.
 """
 
 from __future__ import annotations
@@ -22,11 +22,9 @@ from numaplace.daemon.features.steering.settings import Settings
 class PossibleRequests:
     """Tracks the requests that steering must suit.
 
-    These are the requests that ``steering.requests`` declares or, if it declares none, the requests of recent
-    pods.
-
-    If such a request needs another plugin's devices, this class also tells the PodResources poller to follow
-    the health of those devices.
+    The setting ``steering.requests`` declares these requests. If that setting is empty, they are learned from
+    recent pods. If one of the requests needs another plugin's devices, this class also tells the PodResources
+    poller to follow the health of those devices.
     """
 
     def __init__(self, context: SteeringContext) -> None:
@@ -41,8 +39,9 @@ class PossibleRequests:
     def update(self, model: KubeletModel, settings: Settings) -> RequestsInForce:
         """Learn from the node's current pods, and return the requests that may arrive.
 
-        Learned requests may be incomplete, so they are used only where a mistake can be corrected: under
-        ``best-effort``, which rejects no pod, or while the API server reports rejected pods.
+        A future pod may have a request that has not been learned. So learned requests are used in only two
+        cases. Under the policy ``best-effort``, the kubelet rejects no pod for its topology. And while the
+        daemon watches the API server, it notices a rejected pod, and can suspend steering.
         """
         found = self._in_force(model, settings)
         self._context.lists.follow_allocatable(on=bool(self._others_that_count(model, found)))

@@ -12,12 +12,14 @@ MAX_REMEMBERED = 1024
 
 
 class Contradiction:
-    """Detects that the kubelet admits pods that the model rejects.
+    """Detects that the kubelet admits pods for which the model predicts a rejection.
 
     That happens, for example, if a command-line flag sets the kubelet's policy, and the model was built from
-    the configuration file. The evidence is kept until the model changes. The binding gate, the webhook that
-    denies such pods (``core.steering``), may have to allow a pod that the model rejects. Such a pod is
-    watched for ``blame_seconds``, to see whether the kubelet admits it.
+    the configuration file. The evidence is kept until the model changes.
+
+    The *binding gate*, a webhook, normally denies the binding of a pod that the model rejects
+    (``core.steering``). But the gate may have to allow the binding anyway. So this class watches each of
+    these pods for ``Times.blame_seconds``, to see whether the kubelet admits it.
     """
 
     def __init__(self, controller: Controller) -> None:
@@ -31,13 +33,13 @@ class Contradiction:
         self._rejected.pop(pod.key, None)
 
     def rejected(self, pod: Pod) -> None:
-        """Note a rejection that was predicted on the latest PodResources List."""
+        """Note that the model rejects the pod, given the state in the latest PodResources List."""
         if len(self._rejected) < MAX_REMEMBERED:
             until_seconds = self._context.clock() + self._context.times.blame_seconds
             self._rejected[pod.key] = pod, holders(self._context.snapshot), until_seconds
 
     def follow(self) -> None:
-        """Look for recently rejected pods in a new List."""
+        """Check whether a new PodResources List shows a pod that the model has recently rejected."""
         if self._rejected:
             self.check()
 
@@ -53,7 +55,8 @@ class Contradiction:
         holding, now = holders(snapshot), self._context.clock()
         for key, (pod, before, until_seconds) in list(self._rejected.items()):
             if now > until_seconds or key in before or not before <= holding:
-                # A pod that has ended may have made room.
+                # Stop watching. For example, another pod has ended and freed resources, so an admission would
+                # no longer contradict the model.
                 del self._rejected[key]
             elif key in holding and is_admitted(pod, model, snapshot):
                 self._evidence = f"the kubelet admitted pod {'/'.join(key)}, which the model rejects"

@@ -58,7 +58,7 @@ class Planner:
     def model(self) -> KubeletModel:
         """The model of the kubelet.
 
-        If the daemon serves the marker, the model counts it as a steerable resource.
+        If the daemon serves the marker, the model counts the marker as a steerable resource.
         """
         model = self._controller.probe.model
         if MARKER not in self._context.resources():
@@ -74,7 +74,7 @@ class Planner:
         return suspended.decision.refusals[0] if suspended else None
 
     def listed_state(self) -> ManagersState | StateUnknown:
-        """Return the managers' state according to the latest PodResources List."""
+        """Return the state of the kubelet's resource managers according to the latest PodResources List."""
         context, controller = self._context, self._controller
         if controller.suspension.untested(controller.settings):
             return NOT_KNOWN
@@ -84,7 +84,7 @@ class Planner:
         )
 
     def _unlisted(self) -> IdsByResource:
-        """Return the devices that the kubelet may hold at its next admission, and does not list."""
+        """Return the devices that may be allocated at the next admission, although List omits them."""
         state = self._context.state
         released = self._controller.suspension.released() if state.unlisted else {}
         # A List that was requested just before an Allocate call may already show that call's devices,
@@ -97,7 +97,7 @@ class Planner:
         return unlisted
 
     def rehearsal(self) -> Rehearsal | None:
-        """Return a predictor for the latest List; ``None`` if the managers' state is unknown."""
+        """Return a predictor of admissions, based on the latest List; ``None`` if the state is unknown."""
         state, clock = self.listed_state(), self._context.clock
         if isinstance(state, StateUnknown):
             return None
@@ -114,10 +114,10 @@ class Planner:
         until_seconds: float,
         stale: Withheld = NOTHING_WITHHELD,
     ) -> Turn:
-        """Return the plan. It ends after ``plan_seconds`` or at ``until_seconds``, whichever comes first."""
+        """Return the plan. Planning stops after ``plan_seconds``, or at ``until_seconds`` if earlier."""
         model, choice = self.model, self._controller.settings.choice
-        # Plan under a new UID. The state may already contain this pod's UID, from an earlier plan that
-        # another pod with the same requests has taken over.
+        # Plan under a new UID. The state may already contain this pod's real UID: the pod may have been
+        # planned before, and another pod with the same requests may have taken over that plan.
         pod = replace(pod, uid=PodUid(f"plan-{next(self._numbers)}"))
         plan = partial(plan_turn, model, state, pod, settings=choice, off=self.off(), stale=stale)
         turn = Turn(refusal=OUT_OF_TIME)
@@ -159,7 +159,10 @@ class Planner:
 
 
 def _merges_quickly(model: KubeletModel) -> bool:
-    """Return whether each merge of hints takes at most a few milliseconds. A merge cannot be interrupted."""
+    """Return whether the model merges a container's topology hints within a few milliseconds.
+
+    A merge cannot be interrupted, so a slow merge must not run on the event loop.
+    """
     return len(model.topology.nodes) <= (8 if model.policy is PolicyName.SINGLE_NUMA_NODE else 4)
 
 

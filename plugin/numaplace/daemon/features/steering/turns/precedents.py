@@ -1,8 +1,9 @@
-"""Remembers the uncertain pods that the kubelet has rejected.
+"""Remembers the pods that the kubelet has rejected, and whose rejection numaplace could not predict.
 
 The *binding gate*, a webhook, asks the daemon whether a pod may be bound. A pod is *uncertain* if the daemon
-has not predicted its admission for certain. If the kubelet rejects an uncertain pod, that pod becomes a
-*precedent* (``core.steering.precedent``): the gate denies further pods with the same requests.
+could not predict with certainty whether the kubelet would admit it. If the kubelet rejects an uncertain pod,
+that pod becomes a *precedent* (``core.steering.precedent``): the gate denies further pods with the same
+requests.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
 NUMA nodes.
@@ -20,16 +21,18 @@ from numaplace.core.steering.turn import Turn, same_shape
 from numaplace.util.recent import Recent
 
 MAX_PRECEDENTS = 32
-"""The most precedents to keep, one for each distinct set of requests.
+"""The maximum number of precedents. One precedent is kept for each distinct set of requests.
 
-A pod that arrives during a burst is compared with all of them.
+The number is small because each pod in a burst is compared with all precedents.
 """
 
 
 class Precedents:
-    """Only uncertain pods become precedents. That includes pods that were bound without a prediction.
+    """Tracks the uncertain pods, and makes a precedent of each that the kubelet rejects.
 
-    The rejections of other pods have transient causes, such as a plugin's restart.
+    A pod that was bound without any prediction counts as uncertain. A pod whose prediction was certain never
+    becomes a precedent. If the kubelet unexpectedly rejects it, the cause is transient, such as a plugin's
+    restart.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:

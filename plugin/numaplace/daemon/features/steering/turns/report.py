@@ -2,7 +2,7 @@
 
 A *turn* is the admission of one pod that the binding gate has announced.
 
-``core.steering`` defines the other terms, such as *marker*.
+``core.steering`` defines the other terms, such as *binding gate* and *marker*.
 """
 
 from __future__ import annotations
@@ -34,10 +34,13 @@ STEERED = "NUMASteered"
 NOT_STEERED = "NUMANotSteered"
 REMINDER_BURST = 10
 REMINDER_SECONDS = 30.0
-"""A namespace gets ``REMINDER_BURST`` ``NUMANotSteered`` Events at once, and then one per this interval."""
+"""A namespace gets ``REMINDER_BURST`` ``NUMANotSteered`` Events at once, and then one in each interval."""
 
 DENIED_SECONDS = 30.0
-"""How long a denied pod is reported. The scheduler retries such a pod within ten seconds."""
+"""How long a pod stays in ``GateUse.denied_pods`` after the gate has last denied its binding.
+
+The scheduler retries a denied pod within ten seconds.
+"""
 
 
 class TurnReport:
@@ -138,7 +141,10 @@ def _has_marked_init_container(pod: Pod) -> bool:
 
 
 def _without_steering(step: Step, mask: int) -> WithoutSteering | None:
-    """Return where the kubelet alone would have placed a container that is on ``mask``, if elsewhere."""
+    """Return where the kubelet would have placed a container without steering.
+
+    ``mask`` has the container's actual NUMA nodes. The result is ``None`` unless steering moved it there.
+    """
     forecast = step.decision.requests[0]
     stock, steered = forecast.stock.mask or 0, forecast.steered.mask or 0
     if not mask & ~stock or mask & ~steered:
@@ -147,7 +153,10 @@ def _without_steering(step: Step, mask: int) -> WithoutSteering | None:
 
 
 def _mask_of(step: Step, pod: Pod, snapshot: Snapshot) -> int:
-    """Return the NUMA nodes of a step's container or pod; 0 for an init container, which is never listed."""
+    """Return the NUMA nodes of the container or pod that ``step`` has placed, as a bit mask.
+
+    The result is 0 for an init container, because PodResources never lists init containers.
+    """
     listed = (one for use in snapshot.pods if use.key == pod.key for one in use.containers)
     return union_of(snapshot.container_mask(one) for one in listed if step.container in ("", one.name))
 

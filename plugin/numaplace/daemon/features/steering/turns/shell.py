@@ -2,8 +2,8 @@
 
 A pod's *turn* lasts from the response to the gate until a PodResources List shows the pod admitted.
 
-The queue is a pure state machine. This module translates changes on the node into its events, carries out the
-effects that it returns, and publishes the device topology that it chooses.
+The queue is a pure state machine. This module turns changes on the node into events for the queue. It then
+carries out the effects that the queue returns, and publishes the device topology that the queue has chosen.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ LOOKUPS_AT_ONCE = 4
 class Shell:
     """Does the I/O for ``queue``, which makes all decisions.
 
-    ``responses`` has a future for each pod whose request from the gate still waits for its *verdict*, the
-    response that says whether the pod may be bound.
+    A *verdict* is the response that tells the gate whether a pod may be bound. ``responses`` has a future for
+    each pod that still waits for its verdict.
     """
 
     def __init__(self, controller: Controller, planner: Planner, report: TurnReport) -> None:
@@ -63,7 +63,8 @@ class Shell:
         If the kubelet is waiting for a response to Allocate, ``call`` has that call's resource and devices.
         """
         try:
-            # Applying a List takes time, and must delay neither the kubelet's call nor an interruption.
+            # Applying a List takes time. So skip it while the kubelet waits for a response, and when the
+            # event reports that steering was interrupted.
             if not call and not isinstance(event, m.Interrupted) and (listed := self._listed()):
                 self._advance(listed, None)
             self._advance(event, call)
@@ -223,7 +224,7 @@ class Shell:
         return snapshot is not None and is_aligned(pod, self._controller.probe.model, snapshot)
 
     def _listed(self) -> m.Listed | None:
-        """Return the latest List if the queue has pods, and has not seen it."""
+        """Return the latest List as an event; ``None`` if the queue is empty or already has that List."""
         seen, queue = self._context.state.observation, self.queue
         if seen is self._reviewed or not queue.has_pods:
             return None

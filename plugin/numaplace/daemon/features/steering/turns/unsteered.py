@@ -1,4 +1,4 @@
-"""Remembers the running pods that were not steered, if an operator has to act to remove the cause.
+"""Remembers the running pods that were not steered for a reason that an operator has to fix.
 
 To *steer* a pod is to lead the kubelet to the NUMA nodes that the strategy prefers (``core.steering``). The
 *binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound. A pod's
@@ -30,12 +30,12 @@ class Unsteered:
     """Records why each pod was not steered when the binding gate announced it.
 
     A restart of the daemon loses these records. Afterwards, only one reason can be recovered from a pod's
-    spec: an init container that decides its NUMA node.
+    spec: the pod has an init container that cannot be steered, and that decides the pod's NUMA node.
     """
 
     def __init__(self, context: SteeringContext) -> None:
         self._context = context
-        # The value has no refusal if the pod has followed the strategy.
+        # A ``Refusal`` says why the pod was not steered. It is ``None`` if the pod has followed the strategy.
         self._results = Recent[PodKey, tuple[PodUid, Refusal | None]]()
 
     def admitted(self, pod: Pod, refusal: Refusal | None, snapshot: Snapshot) -> None:
@@ -50,7 +50,7 @@ class Unsteered:
         groups: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
         for pod, refusal in self._refusals(model):
             if not is_in_turn(pod):
-                # Without its NUMA nodes, the text is the same for all replicas.
+                # Leave the NUMA nodes out of the text, so that all replicas have the same text.
                 text = turn_clause(replace(refusal, mask=0))
                 groups[refusal.reason.value, text].append("/".join(pod.key))
         return tuple(UnsteeredPods(*key, tuple(sorted(names))) for key, names in sorted(groups.items()))
