@@ -1,4 +1,7 @@
-"""Metrics of the connection to the container runtime, and of the containers that are pinned."""
+"""Metrics of NRI, the container runtime's plugin interface, through which numaplace pins containers.
+
+To *pin* a container is to give it exclusive CPUs or the memory of certain NUMA nodes (``core.pinning``).
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,10 @@ The label's other values say why a container was not pinned (``core.pinning.foll
 
 
 class Inactive(StrEnum):
-    """Why no container is pinned: the settings do not fit the node, or the kubelet's managers are on."""
+    """The reason why numaplace pins no container on this node.
+
+    Either numaplace's settings do not fit the node, or the kubelet's own resource managers are enabled.
+    """
 
     SETTINGS = "settings"
     KUBELET = "kubelet"

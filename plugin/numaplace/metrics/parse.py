@@ -14,7 +14,7 @@ MAX_LINE_LENGTH = 2048
 
 
 def parse_samples(text: str) -> Iterator[Sample]:
-    """Yield numaplace's own samples and those of its process.
+    """Yield the samples of the metrics whose names start with ``numaplace_`` or ``process_``.
 
     Each line is parsed separately, so a malformed line is skipped without affecting the others.
     """

@@ -17,7 +17,10 @@ from numaplace.metrics.family import PREFIX, Families, Family
 from numaplace.metrics.labels import SteeredEffect, SteeringFailure, TurnEnd, TurnOutcome
 
 STEERS = "withheld"
-"""The ``outcome`` of a decision that withholds topology. All other values are a ``Reason``."""
+"""The value of the label ``outcome`` for a decision that withholds topology.
+
+The label's other values say why nothing was withheld (``core.steering.decision.Reason``).
+"""
 
 DeviceCounts = Mapping[ResourceName, Mapping[int, int]]
 """The number of devices that are published without topology, by resource and NUMA node."""
@@ -26,7 +29,8 @@ DeviceCounts = Mapping[ResourceName, Mapping[int, int]]
 class SteeringMetrics:
     """The metrics of steering. Its methods are called on the event loop.
 
-    ``score_selections`` is shared: GetPreferredAllocation also adds to that counter.
+    The counter ``score_selections`` is passed in because the metrics of GetPreferredAllocation also add to
+    it.
     """
 
     def __init__(self, families: Families, *, score_selections: Family[Counter]) -> None:
@@ -70,7 +74,11 @@ class SteeringMetrics:
         self._turns.at(end, str(interrupted).lower()).inc()
 
     def count_decision(self, decision: SteeringDecision, *, duration_seconds: float) -> None:
-        """Count a decision once if it withholds something, and once for each reason not to withhold more."""
+        """Count a steering decision under each of its outcomes, and record its duration.
+
+        A decision can have several outcomes. For example, it may withhold the topology of one resource, and
+        give a reason for not withholding the topology of another resource.
+        """
         reasons = {str(one.reason) for one in decision.refusals}
         for outcome in sorted(reasons | {STEERS} if decision.steers else reasons):
             self._decisions.at(outcome).inc()
@@ -83,7 +91,10 @@ class SteeringMetrics:
         self._grants.at(resource, effect).inc()
 
     def count_score_selection(self, strategy: Strategy) -> None:
-        """Count a decision of the Topology Manager that steering has changed, as KEP-6007 would."""
+        """Count a decision of the Topology Manager that steering has changed to follow the strategy.
+
+        A kubelet that implements KEP-6007 would make the same change by scoring the NUMA nodes.
+        """
         self._score_selections.at(strategy).inc()
 
     def count_failure(self, reason: SteeringFailure) -> None:
@@ -93,7 +104,11 @@ class SteeringMetrics:
         self._trips.inc()
 
     def set_state(self, withheld: DeviceCounts, *, breaker_open: bool | None) -> None:
-        """Set the gauges. ``breaker_open`` is ``None`` if steering is off."""
+        """Set the gauges.
+
+        ``breaker_open`` is true while steering is paused because a pod was rejected. It is ``None`` if
+        steering is off.
+        """
         self._live.withheld, self._live.breaker_open = withheld, breaker_open
 
 

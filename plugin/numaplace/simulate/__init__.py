@@ -1,1 +1,5 @@
-"""Runs scenario files on the ported kubelet managers, for ``simulate``, ``explain`` and ``assess``."""
+"""Simulates a node for the commands ``simulate``, ``explain`` and ``assess``.
+
+A *scenario* file describes the node and its pods. The simulation uses Python ports of the kubelet's resource
+managers.
+"""

@@ -1,7 +1,7 @@
 """Estimates what numaplace would change on running nodes, by replaying their pods under each setting.
 
 The replay starts from an empty node and lacks the pods that have terminated, so it underestimates
-fragmentation. The node is also replayed without numaplace, so that the baseline has the same bias.
+fragmentation. The baseline for the comparison is a replay without numaplace, which has the same bias.
 
 A *setting* is a strategy with its *enforcement*, the mechanism that applies the strategy. A container is
 *split* if it is on more NUMA nodes than it needs (``core.state.misaligned``).
@@ -56,9 +56,9 @@ class NodeKind:
     - ``claimed_gpus`` is true if a DRA driver has GPUs.
     - ``cpu_driver`` is true if a DRA driver assigns the CPUs.
 
-    ``unattachable`` are the resources for which it is not known that numaplace can attach to their plugin
-    under this kubelet (``core.attaching``). ``foreign`` are the resources whose devices numaplace would not
-    choose if it were installed with the recommended chart values.
+    ``unattachable`` are the resources whose plugins numaplace may be unable to attach to under this kubelet
+    (``core.attaching``). ``foreign`` are the resources whose devices numaplace would not choose if it were
+    installed with the recommended chart values.
     """
 
     policy: str
@@ -107,12 +107,14 @@ class NodeKind:
     def redirected(self, state: State) -> dict[ResourceName, str]:
         """Return the vendor of each resource whose plugin must be redirected, and can be.
 
-        A *redirected* plugin registers with numaplace instead of the kubelet. Under an aligning policy no
-        plugin needs to be redirected, because steering with the marker (``core.steering``) is enough.
+        A *redirected* plugin registers with numaplace instead of the kubelet. Under a Topology Manager policy
+        other than ``none``, no plugin needs to be redirected, because steering with the marker
+        (``core.steering``) is enough.
 
-        The SR-IOV plugin is left out unless numaplace serves its resource already. Its operator undoes
-        changes of the plugin, so only a MutatingAdmissionPolicy can redirect it. But an API server that has
-        such policies supports only kubelets under which numaplace can attach to the plugin instead.
+        The SR-IOV plugin is left out unless numaplace serves its resource already. The SR-IOV operator undoes
+        changes to the plugin, so only a MutatingAdmissionPolicy can redirect the plugin. But that kind of
+        policy needs a recent API server. The kubelets of such a cluster are recent too, so numaplace can
+        attach to the plugin instead.
         """
         if self.policy != PolicyName.NONE:
             return {}
@@ -131,19 +133,23 @@ class NodeKind:
     def allows_nri(self) -> bool:
         """Whether ``nri.mode: exclusive`` may be advised.
 
-        No other program may assign the CPUs. And if the GPUs' NUMA nodes are unknown, NRI could pin
-        containers to CPUs that are far from them.
+        The Topology Manager policy must be ``none``, and no other program may assign the CPUs. The GPUs' NUMA
+        nodes must also be known. Otherwise numaplace could pin a container to CPUs that are far from its
+        GPUs.
         """
         has_cpu_manager = self.static_cpus or self.cpu_driver
         return self.policy == PolicyName.NONE and not has_cpu_manager and not self.unlocated_gpus
 
     @property
     def goal_enforcement(self) -> Enforcement | None:
-        """How the chart's ``goal`` would be applied without NRI; ``None`` if it has nothing to place."""
+        """The mechanism that would apply the Helm chart's ``goal`` (``pack`` or ``spread``) without NRI.
+
+        It is ``None`` if the node has no resource whose placement a goal could influence.
+        """
         if self.aligns and (self.resources or self.static_cpus):
             return Enforcement.GATE
-        # The scheduler chooses the GPUs of DRA claims. A goal still has an effect on them, because its Node
-        # labels guide the scheduler's choice of the node.
+        # The scheduler chooses the GPUs of DRA claims. A goal still has an effect: with a goal, numaplace
+        # sets Node labels that guide the scheduler's choice of the node.
         if self.resources != self.foreign or self.claimed_gpus:
             return Enforcement.PREFERRED
         return None
@@ -152,9 +158,9 @@ class NodeKind:
     def settings(self) -> tuple[Setting, ...]:
         """The settings to compare on this node.
 
-        The first is the kubelet without numaplace. The others need no change of the kubelet, and the least
-        invasive comes first. There are no settings while the kubelet's policy is unknown, because a replay
-        under a guessed policy would mislead.
+        The first setting is the kubelet without numaplace. The other settings follow, from the least invasive
+        to the most invasive. None of them needs a change of the kubelet. There are no settings while the
+        kubelet's policy is unknown, because a replay under a guessed policy would mislead.
         """
         if not self.policy:
             return ()
@@ -181,9 +187,10 @@ def plugins_of(state: State) -> Plugins:
 class ObservedNode:
     """A running node, as its daemon's ``/state`` shows it.
 
-    ``unpinned`` has the number of whole CPUs that each Guaranteed container without exclusive CPUs requests
-    (``unpinned_containers``). ``created_seconds`` has the pods' creation times, which give the order of the
-    replay. ``vendors`` is as in ``api.state.Plugins``.
+    ``unpinned`` lists the Guaranteed containers that request whole CPUs but have no exclusive CPUs. It maps
+    each of them to the number of CPUs requested (``core.state.measures.unpinned_containers``).
+    ``created_seconds`` has the pods' creation times, which give the order of the replay. ``vendors`` is as in
+    ``api.state.Plugins``.
     """
 
     view: NodeView
@@ -264,8 +271,8 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
 def _as_classified(machine: Machine, node: ObservedNode) -> Machine:
     """Return the machine with the daemon's classification of its devices.
 
-    That says which devices are shares of a card, and which vendor's plugin serves each resource. The device
-    ids in ``/state`` show neither.
+    The classification says which devices are parts of a card, such as time slices, and which vendor's plugin
+    serves each resource. Neither fact can be derived from the device ids in ``/state``.
     """
     devices = {
         name: tuple(replace(one, unit=node.view.located.get(name, NOT_LOCATED).stated_unit) for one in found)
@@ -290,9 +297,12 @@ def recommended(
 ) -> Setting | None:
     """Return the setting whose strategy has the fewest rejected pods, and then the fewest split containers.
 
-    Only settings with one enforcement are compared: that of the ``active`` setting, or the least invasive if
-    no setting is active. On a tie, the active strategy stays. If none is active, a tie is resolved as
-    docs/gains.md concludes: a node with GPUs packs, and any other node spreads.
+    ``active`` is the setting that the node runs now. Only the settings with the same enforcement are
+    compared, and the active strategy wins a tie.
+
+    If no setting is active, the settings with the least invasive enforcement are compared. A tie is then
+    resolved as docs/gains.md recommends: ``most-allocated`` on a node with GPUs, and ``least-allocated`` on
+    any other node.
     """
     settings = [setting for setting in kind.settings if setting.strategy in strategies]
     if not settings:
@@ -301,8 +311,8 @@ def recommended(
     usual = Setting(settings[0].enforcement, Strategy.MOST_ALLOCATED if packs else Strategy.LEAST_ALLOCATED)
     preferred = active if active is not None and active in kind.settings else usual
 
-    # If no component aligns some devices, containers are split at random. That count must not decide between
-    # the strategies.
+    # If neither numaplace nor the kubelet aligns the devices of some resource, containers are split at
+    # random. The number of split containers must then not decide between the strategies.
     by_chance = bool(kind.foreign) and not kind.aligns
 
     def rank(setting: Setting) -> tuple[float, float, bool]:

@@ -1,4 +1,4 @@
-"""Tells the cancellation of the current task apart from that of something that it awaits."""
+"""Detects whether the current asyncio task itself was cancelled, and not just an operation that it awaits."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ def being_cancelled() -> bool:
     group swallows it if one of the group's tasks fails at the same time.
 
     This function has one weakness: a task group that has failed leaves its parent task looking cancelled. So
-    run any code that may use a task group in a separate task, and call this function in the task that awaits
-    it.
+    run any code that may use a task group in a separate task, and call this function in the outer task, which
+    awaits that separate task.
     """
     task = asyncio.current_task()
     return task is None or task.cancelling() > 0

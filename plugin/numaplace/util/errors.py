@@ -14,7 +14,7 @@ from typing import ClassVar
 
 _PLACE = re.compile(r"[^:]*:([0-9]{1,9}):")
 INVISIBLE = re.compile(r"[\u00a0\u00ad\u2000-\u200f\u202a-\u202f\u205f\u2060\u3000\ufeff]")
-"""Characters that look like a space, or like nothing. They come with text pasted from a web page."""
+"""Characters that look like a space, or like nothing. Text pasted from a web page often contains them."""
 
 
 class NumaplaceError(Exception):
@@ -121,9 +121,11 @@ class PeerError(NumaplaceError):
 class AllocationError(NumaplaceError):
     """A resource manager cannot allocate a container's devices, CPUs or memory.
 
-    ``reason`` is the manager's code (``AllocationFailure``, ``CpuRefusal``, ``MemoryRefusal``). In the
-    kubelet emulator, it may instead be the resource's name. ``out_of`` is set if the kubelet reports
-    ``OutOf<resource>``, which it does from 1.38 for a lack of exclusive CPUs or of memory.
+    ``reason`` is the manager's error code, a value of ``AllocationFailure``, ``CpuRefusal`` or
+    ``MemoryRefusal``. In the kubelet emulator, it may instead be the resource's name.
+
+    From Kubernetes 1.38, the kubelet reports a lack of exclusive CPUs or of memory as ``OutOf<resource>``.
+    ``out_of`` is set in that case.
     """
 
     def __init__(self, message: str, *, reason: str, out_of: str = "") -> None:

@@ -21,9 +21,9 @@ class FileLocks:
     def take(self, paths: Collection[Path]) -> bool:
         """Hold the locks of exactly these files, and release all others.
 
-        If another holder has one of the files, return False without acquiring any new lock. A file that was
-        deleted since it was locked is created and locked again. Raises ``OSError`` if a file cannot be opened
-        or locked.
+        If another holder has locked one of the files, return False without acquiring any new lock. A file
+        that was deleted since it was locked is created and locked again. Raises ``OSError`` if a file cannot
+        be opened or locked.
         """
         for path, descriptor in list(self._descriptors.items()):
             if path not in paths or not os.fstat(descriptor).st_nlink:

@@ -1,8 +1,9 @@
 """Tunes when glibc returns freed memory to the system. Other C libraries keep their own behaviour.
 
 By default, glibc returns memory as soon as more than 128 KiB is free at the end of the heap. A response of
-the kubelet's Pods API has about 1 MiB and is copied three times, so its pages would be returned and faulted
-in again for each placement decision. That would be three quarters of the CPU time for reading the response.
+the kubelet's Pods API has about 1 MiB and is copied three times, and the daemon reads such a response for
+each placement decision. With the default, the memory would be returned and faulted in again each time. Those
+page faults would take three quarters of the CPU time that reading the response needs.
 """
 
 from __future__ import annotations

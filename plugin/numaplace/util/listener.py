@@ -42,7 +42,7 @@ Checking more often would take CPU time from the open connections.
 """
 
 TRUSTED_SECONDS: Final = 900.0
-"""How long an address stays trusted. The gate renews that by calling each daemon every five minutes."""
+"""How long an address stays trusted. The gate stays trusted by calling each daemon every five minutes."""
 
 MAX_TRUSTED: Final = 32
 
@@ -76,9 +76,9 @@ class Limits(NamedTuple):
     - ``kept`` limits the kept connections. The trusted connections have a separate limit of the same size.
     - ``at_once`` is the number of connections that are accepted between two pauses.
 
-    With ``grace_seconds``, a connection is evicted only after it has been idle for that long, because its
-    client may be sending the next request. New connections wait in the backlog meanwhile, and also while
-    ``ENOUGH_ACTIVE`` connections are in use.
+    If ``grace_seconds`` is set, a connection is evicted only after it has been idle for that long, because
+    its client may be sending the next request. Until a connection can be evicted, new connections wait in the
+    socket's backlog. They also wait while ``ENOUGH_ACTIVE`` connections are in use.
     """
 
     most: int = MAX_CONNECTIONS
@@ -125,13 +125,13 @@ class Listener:
     """Accepts connections until ``close``, and owns the socket. Create it on the event loop.
 
     If a client has reached its limit, its own oldest connection is evicted. If the total has been reached,
-    the oldest connection of the client with the most connections is evicted. The new connection is the one
-    that stays, so that the kubelet's probes get through. They need a connection only for a moment, because
-    they send their request and get the response at once.
+    the client with the most connections loses its oldest connection. The listener evicts an old connection
+    instead of refusing the new connection, so that the kubelet's probes get through. A probe needs its
+    connection only for a moment, so it finishes before it can be evicted.
 
-    A trusted address may send a burst, because its connections have their own pool. While ``awaits_bursts``
-    returns true, an address that is not trusted yet may also send a burst: the limit for one address does not
-    apply then, only the total.
+    A trusted address may open a *burst* of many connections at once, because its connections have their own
+    pool. While ``awaits_bursts`` returns true, an address that is not trusted yet may also send a burst: the
+    limit for one address does not apply then, and the total limit is raised by ``Limits.kept``.
     """
 
     def __init__(

@@ -1,7 +1,8 @@
 """Structured logs on standard error: each event is one line with one JSON object.
 
 A separate thread formats and writes the lines. Writing can block, for example on a full pipe or when the
-container runtime's disk is full. That must not stall an admission, for which the kubelet would wait forever.
+container runtime's disk is full. A blocked write must not stall a pod's admission, because the kubelet waits
+for numaplace's response without a timeout.
 """
 
 from __future__ import annotations
@@ -114,7 +115,10 @@ class EventLog:
 
 
 class ThreadedHandler(logging.Handler):
-    """Writes records in a thread, and never blocks. It drops and counts those beyond ``max_waiting``."""
+    """Writes log records in a thread, so that logging never blocks the caller.
+
+    While ``max_waiting`` records are queued, new records are dropped. Their number is logged later.
+    """
 
     def __init__(self, stream: TextIO, *, max_waiting: int = MAX_WAITING_LINES) -> None:
         super().__init__()

@@ -18,8 +18,8 @@ _MENTION = re.compile(r"(?<![\w/.-])docs/[\w/-]+\.\w+")
 def with_installed_paths(text: str) -> str:
     """Replace each ``docs/...`` with the path of the installed file, quoted for a shell.
 
-    The text is left unchanged in a source checkout, and also in a pod, whose output is read on another
-    machine.
+    The text is left unchanged in a source checkout, where the relative paths are right. It is also left
+    unchanged in a pod, because the user reads the output on another machine, which lacks the pod's files.
     """
     if (_CHECKOUT_DOCS / "examples").is_dir() or "KUBERNETES_SERVICE_HOST" in os.environ:
         return text

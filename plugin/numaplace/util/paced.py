@@ -1,4 +1,4 @@
-"""Throttles a callback that may be requested many times a second, to about a tenth of the CPU time."""
+"""Throttles a frequently requested callback, so that it uses at most about a tenth of one CPU."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ class TokenBuckets:
 
 
 class Backoff:
-    """Pauses that double from ``first_seconds`` up to ``longest_seconds``.
+    """Computes the pauses between retries. They double from ``first_seconds`` up to ``longest_seconds``.
 
     ``chance`` returns random numbers from 0 to 1. If it is given, each pause is multiplied by a factor from
     0.5 to 1.5, so that the nodes of a cluster do not all retry at once.

@@ -1,17 +1,19 @@
 """Time limits that do not count the time in which this process waits for a CPU.
 
-A limit in an admission protects the kubelet from a peer that does not respond. But beside jobs that use every
-core, a daemon with a small CPU request runs for a few milliseconds, and then waits for a few hundred. A limit
-on the wall clock then expires although the peer's response has arrived, and the pod loses its placement.
-Giving up saves little, because the daemon still has to read that response.
+During a pod's admission, a time limit keeps the kubelet from waiting for a component that does not respond to
+the daemon. But if other jobs use every core, a daemon with a small CPU request runs for a few milliseconds,
+and then waits for a few hundred milliseconds. A limit on the wall clock then expires although the response
+has arrived, and the pod may get worse devices. Giving up saves little, because the daemon still has to read
+that response.
 
-So time is counted in short steps of a timer. If a step ends late, it counts little more than a punctual step,
-unless the delay was the event loop's own computing. For example, if the daemon gets a CPU for three short
-moments within 600 ms while it awaits a PodResources List, only 18 ms count. Throttling by a CPU limit is
-discounted in the same way. On an idle node, the counted time equals the wall-clock time.
+So time is counted in steps, with a timer that fires every 4 ms. If the timer fires late, the step counts as
+at most 6 ms. If the event loop itself used more CPU time than that in the step, the CPU time counts instead.
+For example, if the daemon gets a CPU for three short moments within 600 ms while it awaits a PodResources
+List, only 18 ms count. Throttling by a CPU limit is discounted in the same way. On an idle node, the counted
+time equals the wall-clock time.
 
-Use ``asyncio.timeout`` where the caller has a limit of its own, as the container runtime and numaplace's
-admission webhook (``numaplace.gate``) have.
+Use ``asyncio.timeout`` instead to respond to a caller that has its own wall-clock limit. The container
+runtime and numaplace's admission webhook (``numaplace.gate``) are such callers.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ milliseconds.
 """
 
 MAX_UNCOUNTED_SECONDS = 8.0
-"""Waiting beyond this total counts in full, so that a limit expires even in a process that hardly runs."""
+"""The limit on the total time that is not counted, so that a timeout expires even if CPU time is scarce."""
 
 
 class Stopwatch:
@@ -87,7 +89,10 @@ async def patient_timeout(seconds: float) -> AsyncIterator[Stopwatch]:
 
 
 async def ends_within(task: asyncio.Task[Any], seconds: float) -> bool:
-    """Wait for a task until a ``patient_timeout``, and return whether it is done. It is not cancelled."""
+    """Wait up to ``seconds`` for a task, and return whether the task is done.
+
+    The time is counted as in ``patient_timeout``. A task that is late is not cancelled.
+    """
     if not task.done():
         with suppress(TimeoutError):
             async with patient_timeout(seconds):

@@ -9,7 +9,7 @@ from numaplace.util.logs import EventLog
 
 
 class ProblemLog:
-    """Logs one kind of problem as ``event``, and its end as ``over``, if that is given.
+    """Logs one kind of problem under the name ``event``. If ``over`` is given, it names the problem's end.
 
     A key distinguishes variants of the problem, such as error codes, and a new key is always logged. While
     the problem lasts, the same key is logged again after ``repeat_seconds``. If the problem ends and returns,

@@ -1,4 +1,4 @@
-"""A mapping of bounded size, for records whose keys come from outside."""
+"""A mapping of bounded size, so that keys from external input cannot exhaust the memory."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _V = TypeVar("_V")
 
 
 class Recent(OrderedDict[_K, _V]):
-    """Keeps the ``limit`` keys that were last passed to ``put``, oldest first."""
+    """Keeps at most ``limit`` keys. When it is full, ``put`` drops the key that was put least recently."""
 
     def __init__(self, *, limit: int = 1024) -> None:
         super().__init__()

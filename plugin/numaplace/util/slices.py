@@ -16,7 +16,10 @@ _T = TypeVar("_T")
 
 
 async def in_slices(steps: Generator[None, None, _T]) -> _T:
-    """Run the generator in slices, and return its result. Steps must be short, since none is interrupted."""
+    """Run the generator in slices, and return its result.
+
+    The generator must yield often, because other tasks cannot run between two of its yields.
+    """
     clock = time.perf_counter
     while True:
         end = clock() + SLICE_SECONDS

@@ -1,6 +1,7 @@
 """Keeps writes to standard error from blocking when its reader stops reading.
 
-C libraries write there from any thread, including that of the event loop, which a full pipe would stall.
+C libraries write to standard error from any thread, including the event loop's thread. If the pipe were full,
+such a write would stall the event loop.
 """
 
 from __future__ import annotations

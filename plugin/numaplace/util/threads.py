@@ -1,7 +1,7 @@
 """Runs blocking calls, such as reads of the host or subprocesses, in threads that are abandoned if they hang.
 
-``asyncio.to_thread`` is not suitable: the whole process shares its few threads, and cannot exit until they
-have finished.
+``asyncio.to_thread`` is not suitable: it uses a small pool of threads that the whole process shares, and the
+process cannot exit until these threads have finished.
 """
 
 from __future__ import annotations
@@ -65,8 +65,9 @@ async def in_thread_until_done(
 ) -> _T:
     """Like ``in_thread``, but start another call whenever none has finished within ``late_seconds``.
 
-    The limit doubles each time. A late call either hangs, or its process is short of CPU. In the second case
-    each new call would be late too, so the earlier calls keep running, and the first result wins.
+    The time limit doubles with each new call. A call can be late because it hangs, or because the process is
+    short of CPU time. In the second case, each new call would be late too. So the earlier calls keep running,
+    and the first result of any call is returned.
     """
     calls: list[asyncio.Future[_T]] = []
     try:

@@ -23,8 +23,8 @@ class KubeletFacts:
 
     ``problem`` is a clause that says why the configuration is missing or doubtful.
 
-    ``policy`` and ``scope`` are the Topology Manager's settings as the running daemon knows them. They are
-    empty if they are not known, and so is ``version``.
+    ``policy`` and ``scope`` are the Topology Manager's settings as the running daemon knows them. ``version``
+    is the kubelet's version. Each of these three fields is empty if its value is not known.
     """
 
     document: Mapping[str, Any] = field(default_factory=dict)
@@ -37,7 +37,10 @@ class KubeletFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LiveNode:
-    """A live node. ``view`` has its memory, and the true topology that ``core.steering`` may hide.
+    """A live node.
+
+    ``view`` is the node's state, and must include the memory of each NUMA node. It has the devices' real NUMA
+    nodes, even if ``core.steering`` hides them from the kubelet.
 
     ``specs`` are the known pod specs, and ``places`` has the PCI paths of the devices. ``config`` is the
     daemon's configuration, if known.

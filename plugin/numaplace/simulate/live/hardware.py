@@ -95,7 +95,7 @@ def _devices(node: LiveNode) -> Iterator[dict[str, Any]]:
         for id_ in sorted(devices, key=natural_key):
             path = places[id_].path if id_ in places and not places[id_].manages_switches else ()
             entries.setdefault((nodes_of(devices[id_].mask), devices[id_].healthy, path), []).append(id_)
-        # Healthy ones first, by NUMA node.
+        # List healthy devices before unhealthy devices, and sort each of the two groups by NUMA node.
         for (nodes, is_healthy, path), ids in sorted(
             entries.items(), key=lambda item: (not item[0][1], item[0][0])
         ):

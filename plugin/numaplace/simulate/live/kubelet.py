@@ -23,7 +23,10 @@ SHOWN = "The rest is inferred from the PodResources API. Policy options are miss
 
 
 def kubelet_sections(node: LiveNode) -> Iterator[Section]:
-    """Yield candidate sections, the best first. The caller takes the closest to the node's state."""
+    """Yield alternative versions of the ``kubelet`` section, the most reliable first.
+
+    The caller simulates them, and takes the version whose result is closest to the real node's state.
+    """
     facts = node.kubelet
     known = facts.document
     if node.view.nri:
@@ -65,7 +68,11 @@ def _option_gates(settings: KubeletSettings) -> dict[str, bool]:
 
 
 def _without_managers(node: LiveNode) -> dict[str, Any]:
-    """Return the section of a kubelet that pins nothing, with the memory that numaplace reserves instead."""
+    """Return the section for a node on which numaplace assigns the CPUs instead of the kubelet.
+
+    If numaplace also pins memory, ``reservedMemory`` is set to the memory that numaplace keeps for the
+    system.
+    """
     known, config = node.kubelet.document, node.config
     document = _of(known, ("maxPods", "podsPerCore", *RESERVATION_KEYS))
     if config is not None and config.nri.memory:
@@ -83,7 +90,8 @@ def _of(document: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:
 def _inferred(node: LiveNode) -> dict[str, Any]:
     """Infer the managers' settings from GetAllocatableResources.
 
-    That call reports CPUs and memory only if their managers have a static policy.
+    That call reports CPUs only if the CPU manager's policy is static, and memory only if the memory manager's
+    policy is static.
     """
     allocatable, topology = node.view.allocatable, node.view.topology
     document: dict[str, Any] = {"cpuManagerPolicy": "none", "memoryManagerPolicy": "None"}

@@ -54,8 +54,8 @@ def placement_section(
 def _resources(config: Config, redirected: Collection[ResourceName]) -> list[dict[str, Any]]:
     """Return the entries of ``resources``, with only the keys that affect placement.
 
-    ``redirected`` are the vendor plugins' resources to which numaplace does not attach. Their plugins are
-    assumed to register with numaplace, so they get the key ``relay``.
+    ``redirected`` are the vendor plugins' resources to which numaplace does not attach. These plugins are
+    assumed to register with numaplace, so the entry of each such resource gets the key ``relay``.
     """
     entries: dict[ResourceName, dict[str, Any]] = {name: {"relay": {}} for name in sorted(redirected)}
     for one in config.resources:
@@ -67,6 +67,10 @@ def _resources(config: Config, redirected: Collection[ResourceName]) -> list[dic
 
 
 def _attached(config: Config, resources: Collection[ResourceName]) -> list[ResourceName]:
-    """Return the resources that numaplace neither serves itself nor expects from a redirected plugin."""
+    """Return the resources whose plugins numaplace is assumed to attach to.
+
+    With ``relay.attach``, these are all resources except those that numaplace serves itself, and those whose
+    plugins may register with numaplace (``relay.accept``).
+    """
     others = set(resources) - own_resources(config) if config.relay.attach else ()
     return sorted(name for name in others if not accepted(config.relay.accept, name))

@@ -88,7 +88,11 @@ def _pod(use: PodUse, spec: Pod | None) -> dict[str, Any]:
 
 
 def _with_pod_level(use: PodUse) -> Iterator[ContainerUse]:
-    """Yield the containers. CPUs that belong only to the pod as a whole are added to the first container."""
+    """Yield the pod's containers with their allocations.
+
+    A pod with pod-level resources can hold CPUs that none of its containers holds. These CPUs are added to
+    the first container.
+    """
     cpus = use.cpus.difference(*(one.cpus for one in use.containers))
     for one in use.containers:
         yield ContainerUse(one.name, one.devices, one.cpus | cpus, one.memory) if cpus else one
@@ -125,7 +129,7 @@ def _sums(container: ContainerUse) -> dict[ResourceName, int]:
 
 
 def _held(container: ContainerUse) -> dict[str, Any]:
-    """Return a container's entry in ``holds``; empty if it holds nothing."""
+    """Return the container's entry in the scenario's list ``holds``; empty if it has no allocations."""
     document: dict[str, Any] = {}
     if container.cpus:
         document["cpus"] = ranges(container.cpus)

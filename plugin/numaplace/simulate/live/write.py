@@ -37,7 +37,11 @@ steps:
 
 @dataclass(frozen=True, slots=True)
 class NodeScenario:
-    """The file's content. ``notes`` say for each section where it comes from, and what is not known."""
+    """The content of a scenario file.
+
+    ``notes`` has the comments for each section. They name the source of the section's values, and the facts
+    that are not known.
+    """
 
     document: dict[str, Any]
     notes: dict[str, tuple[str, ...]]
@@ -55,7 +59,11 @@ class NodeScenario:
 
 
 def scenario_of(node: LiveNode) -> NodeScenario:
-    """Return the scenario of a node. Raises ``ScenarioError`` if the simulator accepts no version of it."""
+    """Return the scenario of a node.
+
+    Several versions of the ``kubelet`` section may be tried. Raises ``ScenarioError`` if the simulator
+    rejects all of them.
+    """
     hardware, running = node_section(node), running_section(node)
     resources = [entry["resource"] for entry in hardware[0].get("devices", ())]
     placement = placement_section(node.config, pins=node.view.nri, resources=resources)
@@ -106,7 +114,7 @@ def _parsed(document: dict[str, Any]) -> Scenario:
 
 
 def differences(node: LiveNode, simulated: Sequence[NodeUse]) -> Iterator[str]:
-    """Yield a clause with both numbers for each difference between the simulated node and the real one."""
+    """Yield a message for each amount that differs between the simulated node and the real node."""
     real = node.view.snapshot
     for use in simulated:
         for resource in real.resources:
@@ -130,7 +138,7 @@ def _difference(resource: ResourceName, numa: int, what: str, on_node: int, in_s
 
 
 def _steps(document: dict[str, Any]) -> str:
-    """Return the last section: empty, with examples that fit the node."""
+    """Return the text of an empty ``steps`` section, with a comment that shows examples for this node."""
     holders = [one for one in document["running"] if "holds" in one] or document["running"]
     pod = "default/old"
     if holders:

@@ -3,9 +3,12 @@
 The model follows ``BestEffortPolicy.Allocate``, and ignores the order of the ids in the call. A GPU that is
 not partitioned counts as a card with one partition.
 
-The cards are ordered by their number of free partitions, the fewest first, and then by PCI address. Each
-candidate set takes all free partitions of some cards, and the remainder from one more card. The first
-candidate with the lowest cost wins, so ties go to the lowest PCI addresses.
+The cards are ordered by their number of free partitions, the fewest first, and then by PCI address. A
+candidate set is built by taking all free partitions of one card after another, until the set has the
+requested size. So only the last card may be taken in part.
+
+Each pair of partitions has a *cost* that grows with their distance, and a set costs the sum of its pairs. The
+first candidate with the lowest cost wins, so ties go to the lowest PCI addresses.
 """
 
 from __future__ import annotations
@@ -22,7 +25,10 @@ from numaplace.simulate.plugins.links import MAX_EXACT_GPUS, grown, score_of
 from numaplace.simulate.plugins.pool import Pool, optional
 
 _OTHER_CARD, _OTHER_NUMA_NODE, _WITHOUT_XGMI = 10, 10, 30
-"""The additional costs of a pair (``calculatePairWeight``)."""
+"""A pair of partitions has these costs if its cards differ, its NUMA nodes differ, or it lacks an XGMI link.
+
+The costs that apply are added up, as in the real plugin's ``calculatePairWeight``.
+"""
 _ADDRESS = re.compile(r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]")
 
 
@@ -61,7 +67,7 @@ def _address(device: Device) -> str:
 def _candidates(
     cards: Sequence[Sequence[DeviceId]], required: tuple[DeviceId, ...], size: int
 ) -> Iterator[tuple[DeviceId, ...]]:
-    """Yield the sets of ``getCandidateDeviceSubsets`` in its order, but each only once."""
+    """Yield each candidate set once, in the order of the plugin's ``getCandidateDeviceSubsets``."""
     incomplete, seen = deque([required]), set[frozenset[DeviceId]]()
     while incomplete:
         chosen = incomplete.popleft()

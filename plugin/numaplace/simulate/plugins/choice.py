@@ -1,4 +1,4 @@
-"""Finds the model of each resource's plugin, and calls it as the kubelet does without numaplace."""
+"""Simulates how devices are chosen without numaplace, with models of the vendors' device plugins."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from numaplace.simulate.plugins.pool import Pool, optional
 from numaplace.simulate.scenario.records import Machine
 
 Vendors = Mapping[ResourceName, Callable[[PreferredCall], Sequence[DeviceId]]]
-"""GetPreferredAllocation of the vendors' plugins that have a preference, by resource."""
+"""Maps a resource to its vendor plugin's GetPreferredAllocation. Plugins without that call are omitted."""
 
 MODELS: Mapping[Choice, Callable[[Pool, PreferredCall], Sequence[DeviceId]]] = {
     Choice.LINKS: nvidia.choose,

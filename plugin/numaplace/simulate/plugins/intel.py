@@ -1,4 +1,8 @@
-"""A model of Intel's GPU plugin, which takes shares (replicas) of different cards in the call's order."""
+"""A model of GetPreferredAllocation in Intel's GPU plugin.
+
+The plugin can advertise each card as several devices, called *shares* here. It prefers shares of different
+cards, and takes them in the order in which the kubelet lists them.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,10 @@ from numaplace.simulate.plugins.pool import Pool
 
 
 def choose(pool: Pool, call: PreferredCall) -> Sequence[DeviceId]:
-    """Follow ``nonePolicy``: take one share of each card, however busy, before a second share of any card."""
+    """Take one share of each card before a second share of any card, as the plugin's ``nonePolicy`` does.
+
+    It does not matter how many shares of a card are already in use.
+    """
     first: dict[str, DeviceId] = {}
     for share in call.available:
         first.setdefault(pool.card_of(share), share)

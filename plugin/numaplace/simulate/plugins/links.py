@@ -1,4 +1,4 @@
-"""Scores sets of GPUs by the links between each two of their GPUs."""
+"""Scores a set of GPUs by adding up the scores of the links between all pairs in the set."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ Link = Callable[[DeviceId, DeviceId], int]
 """The score of the link between two GPUs; more is better."""
 
 MAX_EXACT_GPUS = 10
-"""The most GPUs for which the models try every combination, as the real plugins do.
+"""Up to this number of GPUs, the models of vendors' plugins try every combination, as the real plugins do.
 
 There are millions of combinations for 16 GPUs, so with more GPUs the models approximate with ``grown``.
 """
@@ -25,8 +25,8 @@ def score_of(gpus: Iterable[DeviceId], link: Link) -> int:
 def grown(gpus: Sequence[DeviceId], required: Sequence[DeviceId], size: int, *, link: Link) -> list[DeviceId]:
     """Return an approximation of the best-linked set of ``size`` GPUs.
 
-    A set is grown by repeatedly adding the GPU with the best links to it. It starts with the ``required``
-    GPUs. If there are none, a set is grown from each GPU, and the best result wins.
+    A set is grown by repeatedly adding the GPU that has the best links to the set's members. The set starts
+    with the ``required`` GPUs. If there are none, a set is grown from each GPU, and the best result wins.
 
     The order of ``gpus`` breaks ties.
     """

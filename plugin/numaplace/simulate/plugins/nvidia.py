@@ -1,9 +1,10 @@
 """A model of NVIDIA's k8s-device-plugin. It prefers well-linked GPUs, and shares of the least busy cards.
 
-For whole GPUs, the model follows ``bestEffortPolicy.Allocate`` of go-gpuallocator. That function divides all
-available GPUs into sets of the requested size, takes the division with the highest sum of scores, and returns
-that division's best set. The order of the ids in the call breaks ties, so a request for one GPU gets the
-first available GPU.
+For whole GPUs, the model follows ``bestEffortPolicy.Allocate`` of go-gpuallocator. That function scores a set
+of GPUs by the links between them. It tries every way to divide the available GPUs into sets of the requested
+size, and takes the division with the highest total score. From that division, it returns the set with the
+highest score. The order of the ids in the call breaks ties, so a request for one GPU gets the first available
+GPU.
 
 For example, a container requests two of the GPUs ``a b c d``, and only ``b d`` have an NVLink. The best
 division into pairs is ``a c`` and ``b d``, and the response is ``b d``.
@@ -72,14 +73,14 @@ def _best_set(scores: tuple[tuple[int, ...], ...], required: frozenset[int], siz
         return sum(scores[later][first] for first, later in combinations(chosen, 2) if later < gpus)
 
     def fits(chosen: _Set) -> bool:
-        # The real plugin can also take the padded set, and then crashes.
+        # Never choose a set that contains padding. The real plugin can choose such a set, and then crashes.
         return chosen[-1] < gpus and required.issubset(chosen)
 
     def divisions(remaining: _Set) -> Iterator[tuple[_Set, ...]]:
         if not remaining:
             yield ()
         for partners in combinations(remaining[1:], size - 1):
-            # One set has all of the padding.
+            # The padding is never divided: a set has either all of the mock GPUs or none.
             if sum(one >= gpus for one in partners) in (0, padding):
                 others = tuple(one for one in remaining[1:] if one not in partners)
                 yield from (((remaining[0], *partners), *more) for more in divisions(others))
@@ -90,7 +91,11 @@ def _best_set(scores: tuple[tuple[int, ...], ...], required: frozenset[int], siz
 
 
 def _least_busy(pool: Pool, call: PreferredCall) -> list[DeviceId]:
-    """Follow ``greedyAlloc`` with the policy ``distributed``. The real plugin breaks ties at random."""
+    """Take each share from the card that has the fewest shares in use.
+
+    This follows the plugin's ``greedyAlloc`` with the policy ``distributed``, except that the real plugin
+    breaks ties at random.
+    """
     free = {share: pool.card_of(share) for share in optional(call)}
     busy = Counter(pool.card_of(share) for share in pool.devices if share not in free)
     taken, chosen = Counter[str](), list(call.must_include)

@@ -14,7 +14,11 @@ from numaplace.simulate.scenario.records import Links
 
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """``devices`` has all of the resource's devices, including those in use, in the scenario's order."""
+    """The devices of one resource, as the input for a model of a vendor's plugin.
+
+    ``devices`` includes the devices in use, and is in the order of the scenario file. ``located`` says which
+    card each device belongs to. ``links`` counts the NVLinks or XGMI links of each pair of GPUs.
+    """
 
     devices: Mapping[DeviceId, Device]
     located: Located
@@ -29,5 +33,5 @@ class Pool:
 
 
 def optional(call: PreferredCall) -> list[DeviceId]:
-    """Return the offered devices that the plugin may leave out, in the order of the call."""
+    """Return the call's available devices that are not must-include devices, in the order of the call."""
     return [device for device in call.available if device not in call.must_include]

@@ -1,4 +1,4 @@
-"""Reads amounts by resource name: those of containers, NUMA nodes and reservations."""
+"""Reads resource amounts, such as ``{cpu: 2, memory: 4Gi}``, of containers, NUMA nodes and reservations."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ RESOURCE_KEYS = "cpu, memory, hugepages-<size>, or domain/name such as nvidia.co
 def read_amounts(
     keys: Keys, *, of_pod: bool = False, also: str = RESOURCE_KEYS, size: Kind[int] = SIZE
 ) -> dict[ResourceName, int]:
-    """Return the amounts of all remaining keys; a key that is not a resource is a problem.
+    """Read each unread key of the mapping as a resource amount. Report any key that names no resource.
 
-    ``of_pod`` also allows the resources that none of the kubelet's managers allocates. ``size`` reads memory
-    and hugepages.
+    With ``of_pod``, resources that none of the kubelet's managers allocates are allowed too, such as
+    ephemeral storage. ``size`` is the parser for amounts of memory and hugepages.
     """
     amounts: dict[ResourceName, int] = {}
     for name, node in tuple(keys.rest()):
@@ -35,7 +35,7 @@ def read_amounts(
 
 
 def is_unmanaged(name: str) -> bool:
-    """Return whether a pod may request the resource, although no manager or device plugin can have it."""
+    """Return whether this is a native resource that no manager assigns, such as ephemeral storage."""
     return name == EPHEMERAL_STORAGE or ("kubernetes.io/" in name and name.count("/") == 1)
 
 

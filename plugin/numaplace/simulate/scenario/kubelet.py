@@ -1,4 +1,4 @@
-"""The ``kubelet`` section: a KubeletConfiguration, alone or inside another object.
+"""Reads a scenario's ``kubelet`` section: a KubeletConfiguration, alone or inside another object.
 
 ``adapters.kubelet.config`` finds, validates and reads the configuration, as it does for ``doctor`` and the
 daemon. Three rules are special to scenarios: strings need no quotes, settings that the resource managers do
@@ -75,7 +75,7 @@ def has_configuration(node: Node) -> bool:
 def read_kubelet(
     sources: Sequence[tuple[str, Node]], problems: Problems, *, minor: int = 0
 ) -> ScenarioKubelet:
-    """Return the settings for a kubelet of that minor version; the defaults if there is a problem.
+    """Return the settings for a kubelet of that minor version, or the defaults if the input is invalid.
 
     ``sources`` are the ``kubelet`` section and any further documents with settings, as (key, content).
     """
@@ -127,7 +127,7 @@ def pod_level_gate(settings: KubeletSettings) -> str:
 
 
 def _parts(key: str, node: Node, problems: Problems) -> Iterator[tuple[Found, Keys]]:
-    """Yield each configuration or set of flags, with the mapping of its settings in the file."""
+    """Yield each kubelet configuration or set of flags in ``node``, with a reader for its YAML keys."""
     plain, whole = _plain(node), Keys(Section(node.where), key, problems)
     try:
         parts = list(configurations_within([plain]))
@@ -154,7 +154,8 @@ def _check(document: Mapping[str, Any], keys: Keys, flagged: Mapping[str, str], 
     For each key that a command-line flag sets, ``flagged`` has the flag and its source location.
     """
     # A locked feature gate can no longer be changed from its default. If the kubelet's version is unknown,
-    # check only the managers' gates for that, because an older kubelet may not have locked the others yet.
+    # report only the locked gates of the managers' policies, because an older kubelet may not have locked the
+    # other gates yet.
     locked = (gate for gate in locked_gates(document, minor=minor) if minor or "ManagerPolicy" in gate.key)
     for refusal in (*refusals(document, minor=minor), *locked):
         top, _, subkey = refusal.key.partition(".")
@@ -177,7 +178,7 @@ def _check(document: Mapping[str, Any], keys: Keys, flagged: Mapping[str, str], 
 
 
 def _source_notes(found: Found, settings: KubeletSettings, where: str, *, line: str) -> Iterator[str]:
-    """Yield notes on the distribution's defaults that are assumed, and on the flags that are ignored."""
+    """Yield notes on ignored flags, and on defaults that are assumed for a distribution such as EKS."""
     stated, completed = found.stated, found.completed
     assumed = [
         f"{key}.{name} {value}"

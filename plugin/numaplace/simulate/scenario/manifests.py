@@ -1,4 +1,4 @@
-"""Pods of Kubernetes manifests: Pods, objects of any kind with pod templates, and lists of them.
+"""Reads the pods of Kubernetes manifests: Pods, objects of any kind with pod templates, and lists of them.
 
 A *note* tells the user about input that is not applied (``not_applied``).
 """
@@ -70,9 +70,12 @@ class ManifestError(ConfigError):
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """An object that has pods. ``pod`` is its template under the object's name, or the Pod itself.
+    """A Kubernetes object that has pods, such as a Deployment or a Pod.
 
-    - ``keys`` reads the object in its file.
+    ``pod`` is the Pod itself, or else a pod that is built from the object's template and named after the
+    object.
+
+    - ``keys`` is the reader of the object's YAML mapping.
     - ``replicas`` is the number of pods that run at a time. It is 1 for a DaemonSet.
     - ``node`` is the pod's ``spec.nodeName``.
     - ``selects`` is true if the pod has a ``nodeSelector`` or a required node affinity.
@@ -130,7 +133,7 @@ class Manifests:
 def parse_manifests(
     text: str, *, source: str, namespace: str = DEFAULT_NAMESPACE, for_scheduler: bool = False
 ) -> Manifests:
-    """Return the workloads of a text as ``kubectl apply -f`` takes it, or ``kubectl get`` prints it.
+    """Return the workloads in a text, which is input for ``kubectl apply -f`` or output of ``kubectl get``.
 
     ``source`` is the text's name in messages. ``namespace`` is used for objects that name no namespace. A
     kubelet's decision does not depend on resource claims or node selectors, so a note says that they are
@@ -170,7 +173,7 @@ def objects_of(documents: Iterable[Node], problems: Problems) -> Iterator[Keys]:
 
 
 def unlisted(document: Node) -> Iterator[Node]:
-    """Yield the objects of a bare list, or the document itself."""
+    """Yield the items if the document is a plain YAML list of objects. Otherwise yield the document."""
     is_list = isinstance(document, Items) and not any(isinstance(item, Scalar) for item in document.items)
     yield from items_at(document) if is_list else (document,)
 
@@ -191,16 +194,16 @@ def read_manifests(
     runtimes: bool = False,
     claims: bool = False,
 ) -> Manifests:
-    """Return the workloads of the objects; problems are added to those of the file.
+    """Return the workloads of the objects. Errors in an object are added to its reader's ``problems``.
 
     An object without pods gets a note, unless its kind is in ``WITHOUT_EFFECT``. With ``need_pods``, it is a
     problem if no object has pods. If there are several objects, pods that have ended are left out. An owner,
     such as a Deployment, is left out if its pods or ReplicaSets are among the objects, so that no pod counts
     twice.
 
-    With ``runtimes``, the templates of ``_RUNTIMES`` are workloads too. That suits commands that examine one
-    pod. A scenario does not use it, because it would then create pods that do not exist. With ``claims``,
-    claim templates are returned instead of getting a note.
+    With ``runtimes``, the templates of ``_RUNTIMES`` are workloads too. That option suits commands that
+    examine one pod. A scenario does not set the option, because the simulator would then create pods that no
+    real cluster runs. With ``claims``, claim templates are returned instead of getting a note.
     """
     found = [item for keys in objects for item in _items(keys, default_kind="Pod")]
     claim_templates = tuple(keys.section for kind, keys in found if claims and kind == CLAIM_TEMPLATE)
@@ -266,7 +269,8 @@ def _items(keys: Keys, *, default_kind: str) -> Iterator[tuple[str, Keys]]:
 def _is_built_in(kind: str, item: Section) -> bool:
     """Return whether the object is one of ``KINDS``.
 
-    A custom resource counts too if it has such a kind's name, and its pod template at the same path.
+    A custom resource can reuse the name of a built-in kind, such as ``StatefulSet``. It counts too if its pod
+    template is at the same path as in the built-in kind.
     """
     path = _OWNER_PATHS.get(kind, ("spec",))
     return kind in KINDS and (_of_kubernetes(item) or at(item, *path, "template", "spec") is not None)

@@ -40,9 +40,9 @@ def no_effect_notes(scenario: Scenario) -> Iterator[str]:
 def attached_notes(scenario: Scenario, pods: Sequence[Pod]) -> Iterator[str]:
     """Yield a note about the arriving pods that cannot be steered.
 
-    numaplace is only *attached* to the plugins of these pods' devices: it chooses the devices, but the
-    plugins themselves publish the topology, so steering cannot change it. Such pods need the marker
-    (``core.steering``).
+    Steering works by changing the topology that is published for devices. If numaplace is only *attached* to
+    a vendor's plugin, numaplace chooses the devices, but the plugin publishes their topology. So a pod that
+    requests only such devices cannot be steered, unless it also requests the marker.
     """
     gated = scenario.enforcement is Enforcement.GATE
     if scenario.kubelet.policy is PolicyName.NONE or not (
@@ -113,8 +113,8 @@ def _of_placement(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
     if scenario.enforcement is Enforcement.NRI:
         for name, why in _cpu_options(placement.cpu_options, machine):
             yield "nri.policyOptions", name, why
-    # Every value of ``goal`` turns this setting on. So only a file that sets it explicitly, and has no
-    # distances, gets a note.
+    # Every value of ``goal`` turns ``preferClosestNUMANodes`` on. So the note about missing distances is
+    # given only if the file sets that key explicitly.
     if scenario.states_closest and placement.prefer_closest and not machine.distances:
         yield "preferClosestNUMANodes", "true", _NO_DISTANCES
     for name, why in _missing(placement.weights, machine):
@@ -153,7 +153,7 @@ def _missing(weights: Weights, machine: Machine) -> Iterator[tuple[str, str]]:
 
 
 def _has_distances(machine: Machine) -> bool:
-    """Return whether sets of NUMA nodes of the same width can differ in their mean distance."""
+    """Return whether two sets with the same number of NUMA nodes can differ in their mean distance."""
     rows = machine.distances
     remote = {rows[a][b] + rows[b][a] for a in range(len(rows)) for b in range(a)}
     return len(remote) > 1 or len({rows[a][a] for a in range(len(rows))}) > 1

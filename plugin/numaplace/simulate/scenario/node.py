@@ -1,4 +1,4 @@
-"""The ``node`` section: NUMA nodes, distances, CPU topology, devices and their links."""
+"""Reads a scenario's ``node`` section: NUMA nodes, distances, CPU topology, devices and their links."""
 
 from __future__ import annotations
 
@@ -74,7 +74,8 @@ def _read_numa_nodes(keys: Keys) -> tuple[NumaNode, ...]:
         nodes[node.id] = node
     if "numaNodes" in keys.section.entries and not nodes:
         keys.problem("at least one NUMA node is required", name="numaNodes")
-    # Linux lists every page size for every node, and the memory manager depends on it.
+    # Give every NUMA node an entry for every page size. Linux does the same, and the memory manager relies on
+    # these entries.
     sizes = {type_ for node in nodes.values() for type_ in node.sizes}
     return tuple(
         NumaNode(id_, nodes[id_].cpus, {**dict.fromkeys(sorted(sizes), 0), **nodes[id_].sizes})
@@ -144,7 +145,7 @@ def _read_cpu_groups(keys: Keys, nodes: tuple[NumaNode, ...]) -> CpuGroups:
     if isinstance(listed, Section):
         keys.problem("must be a list of siblings for each core, such as [[0, 8], [1, 9]]", name="cores")
     named = enumerate(() if listed is None else _parts(_split(listed, "\n")))
-    # sysfs has each list of siblings once per thread.
+    # Drop duplicates, because a list pasted from sysfs repeats a core's CPUs once for each of its threads.
     cores = tuple(dict.fromkeys(read_cpus(keys, f"cores[{number}]", node) for number, node in named))
     _check_once(keys, "cores", cores, node_of)
     if sockets:
@@ -271,10 +272,11 @@ def read_nodes(keys: Keys, known: list[int]) -> tuple[int, ...]:
 def _read_ids(
     keys: Keys, resource: ResourceName, nodes: tuple[int, ...], *, taken: Mapping[DeviceId, Device]
 ) -> Iterator[DeviceId]:
-    """Yield the given ``ids``, or else ``count`` generated ids that earlier entries have not taken.
+    """Yield the device ids of one entry: its ``ids``, or else ``count`` new ids that are not in ``taken``.
 
-    A generated id such as ``gpu-0-3`` has the last part of the resource's name, the NUMA node (``0.1`` for
-    two, ``any`` for none) and a serial number.
+    A generated id such as ``gpu-0-3`` has the last part of the resource's name, the NUMA node and a serial
+    number. The middle part is ``0.1`` for a device on NUMA nodes 0 and 1, and ``any`` for a device without
+    topology.
     """
     given = "ids" in keys.section.entries
     count = keys.value("count", _COUNT, 0)

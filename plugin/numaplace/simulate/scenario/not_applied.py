@@ -1,7 +1,7 @@
-"""Notes about objects and fields that can change a result, and that are not applied.
+"""Notes that warn the user about Kubernetes objects and fields that the simulator ignores.
 
-An object of any kind gets a note, unless the kind is known to have no effect. Each note says which object to
-supply instead.
+On a real cluster, such input could change the result. So every ignored object gets a note, unless its kind is
+known to have no effect. The note says which object to supply instead.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def advice_for(kind: str, name: str, *, default: str = "") -> str:
 
 
 def changes_on_creation(template: Node) -> Iterator[str]:
-    """Yield a clause for each field for which the API server or a webhook may add resources to the pod."""
+    """Yield a warning for each field that may make the API server or a webhook add resources to the pod."""
     if (runtime := text_at(template, "spec", "runtimeClassName")) and is_null(
         at(template, "spec", "overhead")
     ):

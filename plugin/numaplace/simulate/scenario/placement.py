@@ -1,7 +1,10 @@
 """Reads a scenario's ``placement`` and ``allocated`` sections.
 
-``placement`` takes two groups of keys of the daemon's configuration, side by side. The first group is the
-top-level keys that affect placement. The second is the keys of the configuration's own ``placement`` section.
+``placement`` holds numaplace's settings. It accepts the top-level keys of the daemon's configuration that
+affect placement, such as ``strategy``. At the same level, it accepts the keys that the daemon's configuration
+nests under ``placement``.
+
+``allocated`` lists the resources that are already in use when the scenario starts.
 """
 
 from __future__ import annotations
@@ -64,12 +67,14 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
         if resource.exclude_topology and resource.name in devices:
             devices[resource.name] = tuple(replace(device, nodes=()) for device in devices[resource.name])
     if attached is None:
-        # As in the chart, the key ``goal`` attaches numaplace to the plugins of the devices that it does not
-        # serve itself, so that it gets the kubelet's calls (``core.attaching``).
+        # As in the Helm chart, setting ``goal`` makes numaplace attach to the vendors' plugins, so that it
+        # gets the kubelet's calls (``core.attaching``). That applies to every resource that numaplace does
+        # not serve itself.
         attached = () if goal is None else tuple(devices.keys() - own_resources(config))
     choosers = {one.name: one.relay.chooser for one in config.resources if one.relay is not None}
-    # A scenario need not say how devices are found. So without ``goal``, numaplace itself serves each
-    # resource that is not attached and has no ``relay`` section.
+    # Unlike the daemon's configuration, a scenario need not say how numaplace discovers devices. So without
+    # ``goal``, numaplace is assumed to be the device plugin of each resource that is not attached and has no
+    # ``relay`` section.
     own = set(devices) if goal is None and enforcement.plugin_decides else own_resources(config)
     named = {"resources": [resource.name for resource in config.resources], "attached": attached}
     return replace(

@@ -39,7 +39,10 @@ class _Restart(StrEnum):
 
 
 def read_short_pod(keys: Keys) -> Pod:
-    """Read the short form of a pod, which has its name, namespace and annotations beside ``containers``."""
+    """Read a pod in the short form, such as ``{name: a, containers: [{name: main, cpu: 2}]}``.
+
+    The name, namespace and annotations are at the same level as ``containers``.
+    """
     name, namespace = keys.required("name", NAME, ""), keys.value("namespace", NAME, DEFAULT_NAMESPACE)
     if "metadata" in keys.section.entries:
         keys.take("metadata")  # Released versions accept and ignore this key.
@@ -138,7 +141,7 @@ def _read_claims(spec: Node, status: Node | None) -> tuple[ClaimRef, ...]:
 def _read_pod_resources(
     spec: Keys, containers: tuple[Container, ...]
 ) -> tuple[bool, dict[ResourceName, int]]:
-    """Return whether the pod has resources of its own (``IsPodLevelResourcesSet``), and its requests.
+    """Return whether the pod sets pod-level resources (``IsPodLevelResourcesSet``), and their requests.
 
     A missing CPU or memory request defaults to the limit, but only if no container requests the resource
     (``defaultPodRequests``).

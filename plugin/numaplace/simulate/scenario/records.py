@@ -1,6 +1,9 @@
 """The data types of a scenario. Amounts are thousandths of a CPU, bytes or devices (``core.model.pod``).
 
-``where`` is a source location (``file:line``), for messages about problems that are found later.
+A *scenario* is the simulator's input: a machine, its settings, and the pods that come and go.
+
+A field named ``where`` is a source location (``file:line``). It is kept for error messages about problems
+that are found after parsing.
 """
 
 from __future__ import annotations
@@ -40,7 +43,11 @@ class NumaNode:
 
 @dataclass(frozen=True, slots=True)
 class CpuGroups:
-    """The CPUs that share a socket, a last-level cache or a core. CPUs in no group have the defaults."""
+    """The CPUs that share a socket, a last-level cache or a core.
+
+    Where no group lists a CPU, its NUMA node counts as its socket, that socket has one cache, and the CPU is
+    a core by itself.
+    """
 
     sockets: Mapping[int, frozenset[int]] = field(default_factory=dict)
     uncore_caches: Mapping[int, frozenset[int]] = field(default_factory=dict)
@@ -91,7 +98,10 @@ class Machine:
 
 
 def _hives(gpus: Iterable[DeviceId], links: Links) -> tuple[Ids, ...]:
-    """Return the groups of fully linked AMD GPUs (XGMI *hives*); none unless every GPU is in one."""
+    """Return the XGMI *hives*: groups of AMD GPUs in which each GPU is linked to all the others.
+
+    The result is empty if any GPU belongs to no hive.
+    """
     hive_of = {gpu: NO_IDS.union(*(pair for pair in links if gpu in pair)) for gpu in gpus}
     are_hives = all(hive and all(hive_of[gpu] == hive for gpu in hive) for hive in hive_of.values())
     return tuple(dict.fromkeys(hive_of.values())) if are_hives else ()
@@ -99,7 +109,7 @@ def _hives(gpus: Iterable[DeviceId], links: Links) -> tuple[Ids, ...]:
 
 @dataclass(frozen=True, slots=True)
 class ScenarioKubelet(KubeletSettings):
-    """The settings of a valid KubeletConfiguration, with those that only the simulator reads.
+    """The settings of a valid KubeletConfiguration, including the settings that only the simulator reads.
 
     ``states_reservation`` is true if the file says how much the node reserves. Otherwise the reservation is
     taken from ``reservedMemory`` and ``reservedSystemCPUs``. ``places`` has the source location of each key,
@@ -177,7 +187,7 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """A pod is deleted. That has no effect if it was rejected."""
+    """A pod is deleted. The step has no effect if the kubelet had rejected the pod."""
 
     name: str
     namespace: str = DEFAULT_NAMESPACE
@@ -201,13 +211,13 @@ class Scenario:
 
     - ``enforcement_place`` is the source location of the key ``enforcement``.
     - ``notes`` describe input that has no effect.
-    - ``attached`` are the resources whose vendor plugins publish their topology, so steering cannot change
-      it.
+    - ``attached`` are the resources whose vendor plugins numaplace attaches to (``core.attaching``). These
+      plugins publish the devices' topology themselves, so steering cannot change that topology.
     - ``variables`` is true if containers get the ``NUMAPLACE_GPU_*`` variables.
     - ``states_closest`` is true if the file sets ``preferClosestNUMANodes``.
     - ``kubelet_versions`` is the setting ``steering.kubeletVersions``.
 
-    numaplace serves its ``own`` resources without a vendor's plugin. For the resources in
+    ``own`` are the resources that numaplace serves without a vendor's plugin. For the resources in
     ``numaplace_first``, numaplace chooses the devices, and the vendor's plugin only breaks ties. For all
     others, the vendor's plugin chooses.
     """

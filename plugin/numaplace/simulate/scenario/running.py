@@ -1,6 +1,7 @@
-"""The ``running`` section: pods that run from the start, with their containers' exact allocations.
+"""Reads a scenario's ``running`` section: the pods that already run when the simulation starts.
 
-A pod is written as in a ``create`` step, with an additional list ``holds``.
+A pod is written as in a ``create`` step. Its additional list ``holds`` names the exact CPUs, memory and
+devices that are allocated to each container.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ def read_running(keys: Keys, machine: Machine) -> Iterator[Running]:
         pod = read_pod_manifest(one) if is_manifest(one) else read_short_pod(one)
         if pod is None:
             continue
-        # The UIDs of the steps' pods have no slash, so this one is unique.
+        # This UID is unique, because the UIDs of the pods that steps create contain no slash.
         pod = replace(pod, uid=PodUid(f"running/{number}"))
         if pod.name and pod.key in seen:
             one.problem(f'a pod named "{pod.name}" is already running', name="name")
@@ -84,7 +85,7 @@ def _read_held(keys: Keys, checks: _Checks) -> Held:
 
 
 def _read_memory(keys: Keys, checks: _Checks) -> Iterator[MemoryBlock]:
-    """Yield the blocks of one set of NUMA nodes."""
+    """Read one entry of ``memory``, and yield a block for each memory type on the entry's NUMA nodes."""
     nodes = read_nodes(keys, checks.numa_nodes)
     for type_, size_bytes in read_amounts(keys, also="memory, hugepages-<size>").items():
         if not is_memory(type_):

@@ -1,4 +1,4 @@
-"""The ``steps`` section: pods that come and go, devices that fail and recover."""
+"""Reads a scenario's ``steps`` section, in which pods come and go, and devices fail and recover."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from numaplace.simulate.scenario.records import (
 KINDS = ("create", "delete", "unhealthy", "healthy")
 MAX_REPLICAS = 1000
 MAX_PODS = 20_000
-"""The limit on all pods that the workloads of a scenario expand to."""
+"""The maximum number of pods that a scenario's workloads, such as Deployments, may create in total."""
 
 Devices = Mapping[ResourceName, tuple[Device, ...]]
 
@@ -128,7 +128,7 @@ class _History:
     def _add(self, pod: Pod, problem: Callable[[str], None], *, where: str) -> None:
         """Append a step that creates the pod.
 
-        The step's number is part of the UID, because a pod that is created again is another pod.
+        The step's number is part of the UID, so that a pod gets a new UID if it is deleted and created again.
         """
         if pod.name and pod.key in self._created:
             problem(f'a pod named "{pod.name}" was created at {self._created[pod.key]} and not deleted since')
@@ -136,7 +136,10 @@ class _History:
         self.steps.append(Create(replace(pod, uid=PodUid(f"{pod.name}-{len(self.steps)}"))))
 
     def _delete(self, keys: Keys, node: Node) -> None:
-        """Delete a pod, or the pods of a workload. A name alone is looked for in all namespaces."""
+        """Append steps that delete a pod, or all pods of a workload.
+
+        If the name has no namespace, all namespaces are searched.
+        """
         namespace, name = keys.read(Leaf(_POD), node, name="delete", default=("", ""))
         if not name:
             return

@@ -1,9 +1,9 @@
-"""Finds the pod templates in an object of any kind, and how many pods each has.
+"""Finds the pod templates in a Kubernetes object of any kind, and the number of pods for each template.
 
-A template's number of pods is the product of the counts in all mappings above it, as in a RayCluster,
-LeaderWorkerSet, JobSet, PyTorchJob, MPIJob and Volcano's Job. For example, ``replicas: 2`` above a group with
-``size: 3`` gives six pods. The rule only approximates the controllers, so a note shows the user the resulting
-counts.
+The number of pods is the product of the counts, such as ``replicas``, in all YAML mappings that enclose the
+template. This rule fits a RayCluster, LeaderWorkerSet, JobSet, PyTorchJob, MPIJob and Volcano's Job. For
+example, ``replicas: 2`` above a group with ``size: 3`` gives six pods. The rule only approximates the
+controllers, so a note shows the user the resulting counts.
 
 A template is a PodTemplateSpec, with ``metadata`` and ``spec``, or a *bare* PodSpec, as in KServe and Grove.
 """
@@ -55,7 +55,10 @@ class _Search:
         self._role_templates: dict[str, Keys] = {}
 
     def visit(self, keys: Keys, labelled: Section, *, role: str, replicas: int) -> None:
-        """Search a mapping. ``labelled`` has the labels and annotations for a bare PodSpec in it."""
+        """Search a YAML mapping for pod templates, recursively.
+
+        A bare PodSpec has no metadata, so it takes the labels and annotations of the mapping ``labelled``.
+        """
         replicas *= _factor(keys) * self._group_size(keys)
         for entry in keys.mappings("roleTemplates") if self._is_role_based else ():
             if template := entry.mapping("template"):
@@ -84,9 +87,10 @@ class _Search:
                 self.visit(child, labelled if name == "spec" else section, role=own_role, replicas=count)
 
     def _add(self, template: Template) -> None:
-        """Keep a template if all its containers have names.
+        """Record a template if all its containers have names.
 
-        A nameless container shows that a controller completes the template, so its resources count as unread.
+        A container without a name shows that the template is partial, and that a controller completes it. The
+        template's ``resources`` fields are then reported in ``unread``.
         """
         containers = items_at(template.keys.section, "spec", "containers")
         if containers and all(text_at(container, "name") for container in containers):
@@ -97,7 +101,7 @@ class _Search:
     def _group_size(self, keys: Keys) -> int:
         """Return the number of pods in one replica of a RoleBasedGroup's role.
 
-        For other kinds it is 1, because their ``size`` may be a number of bytes.
+        For other kinds, return 1 and ignore the key ``size``, which may be a number of bytes there.
         """
         if not self._is_role_based:
             return 1
@@ -114,7 +118,7 @@ def _children(keys: Keys) -> Iterator[tuple[str, Keys]]:
 
 
 def _has_amounts(resources: Section) -> bool:
-    """Return whether these are a container's resources; a volume claim's have only ``storage``."""
+    """Return whether ``resources`` belongs to a container. A volume claim requests only ``storage``."""
     amounts = (at(resources, "requests"), at(resources, "limits"))
     return any(isinstance(some, Section) and some.entries.keys() - {"storage"} for some in amounts)
 
@@ -127,7 +131,10 @@ def _resources_in(name: str, keys: Keys) -> Iterator[str]:
 
 
 def _as_template(parent: Keys, name: str, labelled: Section) -> Keys:
-    """Return the bare PodSpec under a key as a PodTemplateSpec. Messages keep its real path."""
+    """Wrap the bare PodSpec under the key ``name`` in a PodTemplateSpec.
+
+    Error messages still show the path that the PodSpec has in the file.
+    """
     spec = parent.section.entries[name]
     metadata = {key: node for key, node in labelled.entries.items() if key in ("labels", "annotations")}
     section = Section(spec.where, {"metadata": Section(labelled.where, metadata), "spec": spec})
@@ -135,7 +142,7 @@ def _as_template(parent: Keys, name: str, labelled: Section) -> Keys:
 
 
 def _count(keys: Keys, name: str, default: int) -> int:
-    # Other kinds use these keys for mappings and expressions, too.
+    # Ignore a value that is not a number. Some kinds put a mapping or an expression under the same key.
     text = text_at(keys.section, name)
     return keys.value(name, COUNT, default) if re.fullmatch(r"-?[0-9.]+", text) else default
 
@@ -153,7 +160,10 @@ def _factor(keys: Keys) -> int:
 
 
 def _share(keys: Keys, name: str, item: str) -> int:
-    """Return the factor that applies only to the key ``name``, or to the entry ``item`` of its list."""
+    """Return a factor for the number of pods that applies to only one child of the mapping.
+
+    The child is under the key ``name``. If that key holds a list, the child is the entry named ``item``.
+    """
     if name == "workerTemplate":
         # A LeaderWorkerSet's size includes the leader.
         has_leader = bool(items_at(keys.section, "leaderTemplate", "spec", "containers"))

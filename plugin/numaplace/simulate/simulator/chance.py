@@ -16,9 +16,10 @@ from numaplace.simulate.simulator.run import Run, simulate
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """The distribution of one container's NUMA nodes over the runs. Its pod is created in ``step``.
+    """How often one container was placed on each set of NUMA nodes, over all runs.
 
-    ``nodes`` counts the runs by the container's NUMA nodes. In the remaining runs, the pod was rejected.
+    ``step`` is the number of the step that creates the pod. ``nodes`` maps each set of NUMA nodes to its
+    number of runs. Runs in which the pod was rejected are not counted.
     """
 
     step: int

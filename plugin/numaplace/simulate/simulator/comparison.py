@@ -1,10 +1,11 @@
-"""Runs the same steps under several settings: without numaplace, with each goal, and with NRI.
+"""Runs a scenario's steps under several settings: without numaplace, with each goal, and with NRI.
 
 Everything else stays as the scenario has it: the machine, the kubelet's configuration, the weights and the
 initial allocations.
 
 The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
-NUMA node (``core.steering``). A *goal* is the chart's name for a strategy: ``pack`` or ``spread``.
+NUMA node (``core.steering``). A *goal* is the chart's name for a strategy: ``pack`` or ``spread``. An
+*enforcement* is the mechanism that applies a strategy (``scenario.records.Enforcement``).
 """
 
 from __future__ import annotations
@@ -38,17 +39,18 @@ _WAYS = {Enforcement.STEERING: "no gate", Enforcement.KUBELET: "KEP-6007", Enfor
 MAX_RUN_WORK = 100_000
 """The limit on the work of one run. A run at this limit takes a few seconds.
 
-The work is the number of containers times the number of NUMA node sets that get hints.
+The work is the number of containers times the number of NUMA node sets for which the kubelet computes
+topology hints.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One way to run the steps. If it picks devices ``by_chance``, it is run many times.
+    """One way to run the steps. Without numaplace, results are random (``by_chance``) and need many runs.
 
     ``always`` sets ``steering.mode: always``. ``unsteered`` only changes the title to "no steering". It is
-    set for the enforcement ``preferred`` under an aligning kubelet, because the chart's goal would also steer
-    there.
+    set for the enforcement ``preferred`` if the Topology Manager policy is not ``none``. The goal's name
+    alone would mislead there, because the chart would also enable steering.
     """
 
     enforcement: Enforcement
@@ -75,7 +77,7 @@ class Setting:
 
 @dataclass(frozen=True, slots=True)
 class Compared:
-    """The result of a setting. ``problems`` say why the node does not allow it.
+    """The result of a setting. If the node does not allow the setting, ``problems`` has the reasons.
 
     ``measures``, ``poorly_linked`` and ``separated`` are the means of the ``Run`` fields of these names.
     ``typical_seed`` is the seed of the median run. ``not_steered`` counts pods by the reason why steering did
@@ -130,14 +132,14 @@ def _wanted(scenario: Scenario) -> Strategy:
 
 
 def affordable_runs(scenario: Scenario) -> int:
-    """Return how many runs of the kubelet alone fit in four times ``MAX_RUN_WORK``.
+    """Return how many runs without numaplace fit in a total work of ``4 * MAX_RUN_WORK``.
 
-    Raises ``InputError`` if a single run exceeds that limit.
+    Raises ``InputError`` if a single run exceeds ``MAX_RUN_WORK``.
     """
     machine = scenario.machine
     hinted = {node.id for node in machine.numa_nodes if node.cpus}
     hinted.update(node for devices in machine.devices.values() for device in devices for node in device.nodes)
-    # Up to five NUMA nodes, the rest of an admission costs more than its hints.
+    # Count at least five NUMA nodes. With fewer, the other work of an admission costs more than the hints.
     sets = 1 << max(5, 0 if scenario.kubelet.policy is PolicyName.NONE else len(hinted))
     containers = sum(len(step.pod.in_order) for step in scenario.steps if isinstance(step, Create))
     if containers * sets > MAX_RUN_WORK:
@@ -213,16 +215,17 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
         placement = replace(placement, prefer_closest=True)
     is_other_goal = setting.enforcement is Enforcement.GATE and setting.strategy is not _wanted(scenario)
     if setting.enforcement is Enforcement.PREFERRED or is_other_goal:
-        # These settings are shown to compare strategies. So each applies its strategy to all resources, and
-        # the strategies for single resources are dropped. The file's own goal with the gate keeps them.
+        # These settings exist to compare strategies. So each setting applies its strategy to all resources,
+        # and drops the per-resource strategies. With the gate, the file's own goal keeps the per-resource
+        # strategies.
         placement = replace(placement, strategies={})
     if setting.always:
         placement = replace(placement, always=True)
     if setting.enforcement is Enforcement.GATE:
         scenario = replace(scenario, steps=tuple(map(_with_marker, scenario.steps)))
         if gains_goal and scenario.enforcement is Enforcement.OFF and not scenario.attached:
-            # As in the chart, a goal makes numaplace forward calls to the plugins of the devices that it does
-            # not serve itself.
+            # As in the chart, a goal makes numaplace attach to the vendor plugin of each resource that
+            # numaplace does not serve itself (``core.attaching``).
             scenario = replace(scenario, attached=frozenset(scenario.machine.devices) - scenario.own)
     kubelet = scenario.kubelet
     pins = setting.enforcement is Enforcement.NRI
@@ -245,7 +248,10 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
 
 
 def _with_marker(step: Step) -> Step:
-    """Return the step with the markers (``core.steering``) that are injected in a labelled namespace."""
+    """Return the step with the marker added to each container that needs it.
+
+    On a cluster, the marker is added to new pods in namespaces with the label ``numaplace.io/inject-marker``.
+    """
     if not isinstance(step, Create):
         return step
     pod = step.pod
@@ -274,7 +280,7 @@ def _with_policies_of(kubelet: ScenarioKubelet, placement: PlacementSettings) ->
 
 
 def _managed(share: Share, *, cpus: bool, memory: bool) -> Share:
-    """Return the initial allocation without the CPUs or memory that no manager assigns."""
+    """Return the initial allocation. Its CPUs and its memory are kept only if a manager assigns them."""
     amounts = {
         name: amount
         for name, amount in share.amounts.items()

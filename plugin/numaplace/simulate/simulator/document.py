@@ -1,4 +1,4 @@
-"""A run as the JSON document of ``numaplace simulate -o json``."""
+"""Converts a simulation's results to the JSON document of ``numaplace simulate -o json``."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def step_document(step: StepResult) -> dict[str, Any]:
 
 
 def node_document(node: Iterable[NodeUse]) -> dict[str, Any]:
-    """Return the node: per NUMA node and resource, allocatable and allocated (CPUs, bytes, devices)."""
+    """Return each NUMA node's allocatable and allocated amounts, in CPUs, bytes or devices."""
     return {
         "numaNodes": [
             {"id": one.id, "allocatable": dict(one.allocatable), "allocated": dict(one.allocated)}
@@ -81,9 +81,10 @@ def numa_list(mask: int | None) -> list[int] | None:
 
 
 def _steering(steered: Sequence[Steered]) -> dict[str, Any]:
-    """Return the key ``steering`` with a pod's first decision of ``core.steering``.
+    """Return the ``steering`` entry of a pod's step, or nothing if ``core.steering`` made no decision.
 
-    ``renewed`` lists the later decisions.
+    The entry describes the first decision for the pod. Its key ``renewed`` lists the decisions for the pod's
+    later containers.
     """
     if not steered:
         return {}

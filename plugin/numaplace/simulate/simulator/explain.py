@@ -40,11 +40,12 @@ class Lack:
 
 @dataclass(frozen=True, slots=True)
 class MaskView:
-    """One NUMA node set in one decision.
+    """How one set of NUMA nodes fared in one decision of the Topology Manager. ``mask`` is the set's bitmask.
 
     - ``hints`` has each resource's hint for exactly this set.
-    - ``vetoes`` are the resources without such a hint, except those that have no preference at all.
-    - ``lacks`` has the amounts of those vetoing resources of which the set has too little.
+    - ``vetoes`` are the resources that rule this set out, because they have no hint for it. A resource
+      without any NUMA preference is not a veto.
+    - ``lacks`` has the free and needed amounts for each veto that is caused by a shortage.
     - ``merged`` is the set's merged hint, or ``None`` if the policy never compared it.
     - ``lost_by`` is the rule by which the chosen hint beats the merged hint.
     - ``withheld`` are the resources whose free devices on this set are published without topology
@@ -66,9 +67,9 @@ class DecisionView:
     """One decision of the Topology Manager, for a container, or for the whole pod (``container`` is empty).
 
     - ``needs`` are the requested amounts of the resources with hints.
-    - ``indifferent`` are the resources that any NUMA node suits.
+    - ``indifferent`` are the resources that have no NUMA preference.
     - ``masks`` has each single NUMA node, and each set that was hinted or compared, the narrowest first.
-    - ``structural`` is the mask that would be chosen without scores.
+    - ``structural`` is the mask that would be chosen if no allocation strategy scored the NUMA nodes.
     - ``unheard`` is the requested memory that no set of NUMA nodes can provide. The memory manager then gives
       no hint at all, so the decision ignores memory.
     """
@@ -95,15 +96,15 @@ class Leftover:
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """A pod's admission and all that led to it.
+    """The result of a pod's admission, with the settings and decisions that led to that result.
 
     - ``policy``, ``scope`` and ``options`` are the Topology Manager's settings, or numaplace's if it replaces
       that manager through NRI.
     - ``plugin`` has the options for GetPreferredAllocation, or is ``None`` if numaplace does not choose
       devices.
     - ``leftovers`` belong to the pods that were already running.
-    - ``cause`` is the result of ``explain_pod``. It predicts a rejection only if the simulated kubelet
-      rejected the pod for the same reason.
+    - ``cause`` says why the pod is rejected, and which changes would help. It comes from a separate
+      prediction (``explain_pod``), which is discarded if it disagrees with the simulated kubelet.
     """
 
     created: Created
@@ -119,7 +120,9 @@ class Explanation:
 
 
 def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
-    """Run a scenario up to the last pod, or the last one of that name, and explain its admission.
+    """Run a scenario up to the creation of one pod, and explain that pod's admission.
+
+    The pod is the last one named ``pod``. If no name is given, it is the scenario's last pod.
 
     Raises ``ScenarioError``, and ``InputError`` if there is no such pod.
     """
@@ -282,7 +285,10 @@ def _needs(pod: Pod, name: str) -> dict[ResourceName, int]:
 def _lacks(
     mask: int, vetoes: Sequence[ResourceName], needs: Amounts, *, use: Sequence[NodeUse]
 ) -> Iterator[Lack]:
-    """Yield each of the ``vetoes`` of which the set has too little. A veto may also have another reason."""
+    """Yield a ``Lack`` for each resource in ``vetoes`` that has too little free on the NUMA nodes ``mask``.
+
+    A resource can also rule the set out for another reason. Nothing is yielded for such a resource.
+    """
     nodes = frozenset(nodes_of(mask))
     for resource in vetoes:
         free = sum(max(0, one.free(resource)) for one in use if one.id in nodes)

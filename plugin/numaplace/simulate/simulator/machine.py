@@ -1,4 +1,4 @@
-"""Converts a scenario's hardware to the managers' types, and computes the node's reservations."""
+"""Converts a scenario's hardware to the types of ``core.managers``, and computes the node's reservations."""
 
 from __future__ import annotations
 
@@ -22,9 +22,10 @@ def numa_topology(machine: Machine) -> NumaTopology:
 
 
 def cpu_topology(machine: Machine) -> CpuTopology:
-    """Return the CPUs by NUMA node, socket, last-level cache and core; ``InputError`` without any CPU.
+    """Return each CPU's NUMA node, socket, last-level cache and core.
 
-    By default, each NUMA node is a socket, each socket has one cache, and each CPU is a core.
+    By default, each NUMA node is a socket, each socket has one cache, and each CPU is a core. Raises
+    ``InputError`` if the machine has no CPU.
     """
     groups = machine.cpu_groups
     socket_of = _owners(groups, "sockets")

@@ -1,4 +1,4 @@
-"""Builds the managers' policies from a scenario's ``kubelet`` section, or reports its problems."""
+"""Builds the policies of the kubelet's Topology, CPU and memory managers from a scenario's settings."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Managers:
 
 
 def managers_for(scenario: Scenario) -> Managers:
-    """Return the policies. Raises ``ScenarioError`` where a kubelet would not start, with every reason."""
+    """Return the policies. If a real kubelet would not start, raise ``ScenarioError`` with all reasons."""
     settings, machine = scenario.kubelet, scenario.machine
     topology = numa_topology(machine)
     if scenario.enforcement is Enforcement.NRI:
@@ -72,7 +72,10 @@ def managers_for(scenario: Scenario) -> Managers:
 
 
 def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
-    """Return numaplace's own managers. Raises ``ScenarioError`` if the kubelet's are enabled too."""
+    """Return the policies with which numaplace itself assigns CPUs and memory through NRI.
+
+    Raises ``ScenarioError`` if any of the kubelet's managers is enabled too.
+    """
     settings, machine, placement = scenario.kubelet, scenario.machine, scenario.placement
     place = f"{scenario.enforcement_place}: placement.enforcement"
     enabled = {

@@ -39,11 +39,11 @@ from numaplace.simulate.simulator.results import HeldDevices, NodeUse
 
 Allocated = Callable[[Pod, Container], None]
 ANONYMOUS = "allocated"
-"""The container that holds an entry of the scenario's ``allocated`` list."""
+"""The name of the mock container that holds the resources of an entry in a scenario's ``allocated``."""
 
 
 class SimulatedNode:
-    """One node. ``kubelet`` admits and deletes pods. The methods read its state, or change its devices.
+    """One node. Its ``kubelet`` admits and deletes pods. The methods read allocations or change devices.
 
     ``allocated`` is called for each container as soon as it has all its resources.
     """
@@ -165,7 +165,7 @@ class SimulatedNode:
         return replace(view, cpu_policy=cpu if isinstance(cpu, StaticCpuPolicy) else None)
 
     def hardware(self, resource: ResourceName) -> Mapping[DeviceId, Device]:
-        """Return the resource's devices with their real topology, whatever is published."""
+        """Return the resource's devices with their real NUMA nodes, even if ``publish`` has hidden them."""
         return self._hardware.get(resource, {})
 
     def set_health(self, change: Health) -> None:
@@ -177,7 +177,11 @@ class SimulatedNode:
         self._publish(change.resource)
 
     def publish(self, withheld: Withheld) -> None:
-        """Publish the free devices on the ``withheld`` NUMA nodes without topology (``core.steering``)."""
+        """Send new device lists to the kubelet, which hide the topology of some devices (``core.steering``).
+
+        ``withheld`` names NUMA nodes for each resource. The free devices on these NUMA nodes are listed
+        without topology.
+        """
         concerned = self.withheld.keys() | withheld.keys()
         self.withheld = withheld
         for resource in concerned - {MARKER}:

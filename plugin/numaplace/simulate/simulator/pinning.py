@@ -1,6 +1,7 @@
 """Simulates numaplace as the node's CPU and memory manager, beside a kubelet that pins and aligns nothing.
 
-It calls ``core.pinning.lifecycle`` at the same moments as the daemon does.
+This module calls ``core.pinning.lifecycle`` at the same moments as the daemon does. A *plan* says which CPUs,
+memory and devices each container of a pod should get. The *ledger* records the assigned CPUs and memory.
 """
 
 from __future__ import annotations
@@ -44,13 +45,17 @@ class PinningPlugin(PreferredPlugin):
         self._show(node, self._ledger)
 
     def plan(self, node: SimulatedNode, pod: Pod) -> PodPlan:
-        """Return the plan for a pod that is about to be admitted, to explain it. Changes nothing."""
+        """Return the plan for a pod that is about to be admitted.
+
+        The plan is used only to explain the placement, so nothing is reserved.
+        """
         return plan(self._allocator, self._ledger, pod, devices=self._devices(node, pod))
 
     def cpus_of(self, node: SimulatedNode, pod: Pod, container: Container) -> int:
         if not needs_plan(self._allocator, pod):
             return 0
-        # Admissions do not overlap here, so the reservation need not be kept.
+        # The daemon keeps this reservation, so that no other pod takes the planned CPUs. The simulator
+        # handles one pod at a time, so it discards the reservation.
         planned = reserve(
             self._allocator,
             self._ledger,
@@ -68,7 +73,10 @@ class PinningPlugin(PreferredPlugin):
         return free_cpus(self._allocator, self._ledger, pod)
 
     def created(self, node: SimulatedNode, pod: Pod) -> Mapping[str, ContainerPlan]:
-        """Create an admitted pod's containers; return the plans of those that were planned."""
+        """Assign CPUs and memory to an admitted pod's containers, as the daemon does when they are created.
+
+        Return the plans by container name. A container for which no plan was made is omitted.
+        """
         devices, held = self._devices(node, pod), node.devices_of(pod)
         plans: dict[str, ContainerPlan] = {}
         for container in pod.in_order:
@@ -81,7 +89,7 @@ class PinningPlugin(PreferredPlugin):
         return plans
 
     def started(self, node: SimulatedNode, pod: Pod) -> None:
-        """Note that the init containers have ended."""
+        """Release the CPUs and memory of the pod's init containers, which have now exited."""
         for container in pod.init_containers:
             if container.kind is ContainerKind.INIT:
                 self._ledger = self._ledger.released(pod.uid, container.name)
@@ -132,7 +140,7 @@ class PinningPlugin(PreferredPlugin):
 
 
 def decisions_of(planned: PodPlan) -> tuple[Decision, ...]:
-    """Return the plan's decisions, one for each container, or one for the pod."""
+    """Return the plan's choices of NUMA nodes: one per container, or only one under scope ``pod``."""
     return tuple({id(one.decision): one.decision for one in planned.containers.values()}.values())
 
 

@@ -28,7 +28,7 @@ from numaplace.simulate.plugins.choice import Vendors
 from numaplace.simulate.simulator.node import SimulatedNode
 
 Placements = Mapping[tuple[str, ResourceName], Placement]
-"""The placements of one admission by container and resource, in the order in which they were made."""
+"""The devices chosen during one admission, with the reasons, by container and resource, in call order."""
 
 _T = TypeVar("_T")
 
@@ -103,7 +103,8 @@ class PreferredPlugin:
     def _learn_bridges(self, node: SimulatedNode, name: ResourceName, resource: Resource) -> None:
         """Learn from the vendor plugin's preferences which GPUs an NVLink bridge connects.
 
-        The daemon does the same early on, in the background.
+        The daemon learns this in the background. The simulator learns it when a pod first requests the
+        resource.
         """
         for gpus in unknown_gpus(
             resource, node.hardware(name).values(), known=node.located[name].bridges.known
@@ -171,7 +172,7 @@ class PreferredPlugin:
 
 
 def _reusable(pod: Pod, held: Mapping[str, IdsByResource]) -> IdsByResource:
-    """Return the devices that the pod's init containers have left, and no later container has taken."""
+    """Return the devices of the pod's init containers that no app container or sidecar has reused yet."""
     found: dict[ResourceName, Ids] = {}
     for container in pod.in_order:
         for name, ids in held.get(container.name, {}).items():

@@ -1,4 +1,4 @@
-"""Turns a scenario's running pods into pods that arrive on the empty node."""
+"""Rewrites a simulator scenario to start with an empty node, so that its running pods are placed anew."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _NEGLIGIBLE = {CPU: 1, MEMORY: 1 << 20}
 
 
 def replayed(scenario: Scenario) -> Scenario:
-    """Return the scenario in which the running pods arrive in their order, before the steps."""
+    """Return the scenario with a create step for each running pod. These steps precede the original steps."""
     arrivals = tuple(Create(_as_created(running)) for running in scenario.running)
     return replace(scenario, running=(), steps=arrivals + scenario.steps)
 
@@ -28,6 +28,9 @@ def _as_created(running: Running) -> Pod:
 
 
 def as_guaranteed(container: Container) -> Container:
-    """Return the container with limits equal to its requests, and negligible amounts for missing ones."""
+    """Return the container with limits equal to its requests, as the Guaranteed QoS class requires.
+
+    If the container states no CPU or no memory, it gets a negligible amount of that resource.
+    """
     amounts = {**_NEGLIGIBLE, **container.limits, **container.requests}
     return replace(container, requests=amounts, limits=amounts)

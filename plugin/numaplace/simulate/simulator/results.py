@@ -1,4 +1,4 @@
-"""The results of a run, as values.
+"""The data types for the results of a simulated scenario.
 
 To *steer* is to publish some devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
 (``core.steering``).
@@ -38,9 +38,10 @@ class ContainerResult:
     """A container's allocations right after its pod's admission. They are empty if the pod was rejected.
 
     ``affinity`` is the Topology Manager's mask, or ``None`` for no preference. ``structural`` is the mask
-    that would be chosen without scores, and ``rule`` is the rule that decided. ``candidates`` are the merged
-    hints that were compared, in the order of their masks. Under the Topology Manager's policy ``none``, these
-    fields describe numaplace's first choice of devices, if it made one.
+    that would be chosen if no allocation strategy scored the NUMA nodes. ``rule`` is the comparison rule by
+    which the chosen hint won. ``candidates`` are the merged hints that were compared, in the order of their
+    masks. Under the Topology Manager's policy ``none``, these fields describe numaplace's first choice of
+    devices, if it made one.
 
     ``pairs`` are the container's pairs of devices, such as a GPU and a NIC, whichever component chose them.
     Devices without a known PCI path form no pairs. ``lacking`` names the resources that the container did not
@@ -68,8 +69,8 @@ class ContainerResult:
     def numa_nodes(self) -> tuple[int, ...]:
         """The NUMA nodes of its CPUs, memory and devices, which may differ from its ``affinity``.
 
-        If a device has several NUMA nodes, and the container uses some of them anyway, only those count.
-        Otherwise all of the device's NUMA nodes count.
+        A device can belong to several NUMA nodes. If the container's other resources are on some of these
+        NUMA nodes, the device adds no further NUMA node. Otherwise all of the device's NUMA nodes count.
         """
         each = [nodes for held in self.devices.values() for nodes in held.nodes_of_each]
         touched = {*self.cpu_nodes, *(nodes[0] for nodes in each if len(nodes) == 1)}
@@ -114,7 +115,7 @@ class Created:
 
 @dataclass(frozen=True, slots=True)
 class Deleted:
-    """A pod was deleted. ``held`` is false if it had been rejected."""
+    """A pod was deleted. ``held`` is false if the pod had been rejected, and so held no resources."""
 
     step: int
     pod: str

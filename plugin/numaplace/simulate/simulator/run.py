@@ -1,4 +1,4 @@
-"""Plays a scenario: one admission at a time, each against the state after the previous one."""
+"""Runs a scenario's steps on a simulated node. Each admission ends before the next step begins."""
 
 from __future__ import annotations
 
@@ -46,8 +46,9 @@ Observer = Callable[[tuple[NodeUse, ...]], None]
 class Run:
     """The results of all steps, the node's final allocations, and the reserved CPUs that containers hold.
 
-    ``poorly_linked`` counts the containers whose GPUs have fewer linked pairs than the machine allows.
-    ``separated`` counts the admitted pods of which two containers share no NUMA node.
+    ``poorly_linked`` counts the containers for which another set of as many GPUs would have more direct
+    links, such as NVLinks. ``separated`` counts the admitted pods in which two containers have no NUMA node
+    in common.
     """
 
     steps: tuple[StepResult, ...]
@@ -266,7 +267,11 @@ def _decided(result: ContainerResult, decision: Decision, everywhere: int) -> Co
 
 
 def _placed(result: ContainerResult) -> ContainerResult:
-    """Return the result with the details of the plugin's first placement that involved a choice."""
+    """Return the result with the candidates and the deciding rule of numaplace's own choice of devices.
+
+    This is used if the Topology Manager made no decision. The details come from the container's first
+    GetPreferredAllocation call in which a rule decided.
+    """
     for placement in result.placements.values():
         choice = placement.choice
         if choice.rule is not None:
@@ -294,8 +299,9 @@ def simulate(
     simulator = Simulator(scenario, seed=seed, answer=answer, foreign=foreign)
     results = []
     for number, step in enumerate(scenario.steps):
-        # numaplace can place its devices beside those of a foreign resource only if the kubelet allocates the
-        # foreign resource first. Alternate the order of resources, so that this holds for half of the pods.
+        # numaplace does not choose the devices of a foreign resource. It can choose other devices near them
+        # only if the kubelet allocates the foreign resource first. Reverse the order of resources at every
+        # second step, so that the foreign resource comes first for half of the pods.
         simulator.node.kubelet.devices.backwards = bool(foreign) and number % 2 == 1
         results.append(simulator.play(step, number=number))
         if progress is not None:

@@ -1,7 +1,8 @@
-"""The note about pods whose containers a strategy puts on different NUMA nodes.
+"""Warns if a strategy *separates* a pod, that is, puts its containers on different NUMA nodes.
 
-Under the scope ``container``, KEP-6007 scores each container separately. A pod's first container raises the
-score of its NUMA node, so ``spread`` sends the second one elsewhere, although the two may share hugepages.
+Under the Topology Manager scope ``container``, the strategy (KEP-6007) is applied to each container
+separately. A pod's first container makes its NUMA node more allocated, so the goal ``spread`` sends the
+second container to another NUMA node. That is unwanted if the two containers share hugepages, for example.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from numaplace.simulate.simulator.comparison import Compared, Setting, compare, 
 from numaplace.util.manual import with_installed_paths
 
 BASELINE_RUNS = 10
-"""Under the policy ``none``, the kubelet alone takes random devices, so it is run several times."""
+"""The number of runs without numaplace under the policy ``none``, where the kubelet takes random devices."""
 
 
 def separation_notes(scenario: Scenario, separated: float, *, seed: int) -> Iterator[str]:
@@ -34,7 +35,9 @@ def separation_notes(scenario: Scenario, separated: float, *, seed: int) -> Iter
 
 
 def compared_separation_notes(scenario: Scenario, found: Sequence[Compared]) -> Iterator[str]:
-    """Yield one note for each remedy, about the first compared setting that needs it.
+    """Yield notes about the compared settings that separate more pods than the kubelet alone does.
+
+    Each note advises a remedy. If several settings have the same remedy, only the first setting gets a note.
 
     If the scenario has a strategy, the settings with a different strategy are ignored.
     """

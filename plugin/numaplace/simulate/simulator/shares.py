@@ -1,8 +1,8 @@
 """Applies a scenario's ``allocated`` list: amounts that are in use on one NUMA node from the start.
 
-Each entry (a ``Share``) is put directly into the managers' states, as a pod that is pinned to that NUMA node
-would have left it. It takes the lowest free CPUs and devices. Its memory is a single-node allocation, so the
-memory manager will not group that NUMA node with others.
+Each entry (a ``Share``) is written directly into the state of the kubelet's managers, as if a pod were pinned
+to that NUMA node. The entry takes the free CPUs and devices with the lowest ids. Its memory is allocated on
+that NUMA node alone, so the memory manager will not use that NUMA node for an allocation that spans several.
 """
 
 from __future__ import annotations

@@ -1,12 +1,13 @@
 """Steering in the simulator: publishes device topology before each admission, as the daemon does.
 
-The simulator uses the daemon's own functions. They build the model of the kubelet from its settings, and the
-node's state from a simulated PodResources List and the pods' specs. So the simulator knows no more than the
-daemon would.
+The simulator uses the daemon's own functions. These functions build a model of the kubelet from the kubelet's
+settings. They derive the node's state from a simulated PodResources List and the pods' specs. So the
+simulator knows no more than the daemon would.
 
 The topology is published again before each container under scope ``container``, and before each pod under
-scope ``pod``. Without the binding gate, steering does not know the next pod. It then assumes the declared
-requests, or else those of the pods admitted so far. ``core.steering`` defines the terms.
+scope ``pod``. Without the binding gate, steering does not know the next pod. It then plans for the requests
+that numaplace's configuration declares. If none are declared, it plans for the requests of the pods admitted
+so far. ``core.steering`` defines the terms.
 
 The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
 NUMA node.
@@ -83,7 +84,8 @@ class Publisher(ABC):
         self._settings = scenario.placement
         steerable = self._EXTRA_RESOURCES.union(node.devices.resources) - scenario.attached
         self._known = _model_of(scenario, managers, steerable)
-        # As in the daemon, a reason in the kubelet's configuration takes precedence over an untested version.
+        # Both the kubelet's configuration and an untested kubelet version can turn steering off. If both do,
+        # report the configuration as the reason, as the daemon does.
         untested = untested_text(_version_of(scenario), allowed=scenario.kubelet_versions)
         is_off = untested and node_refusal(self._known) is None
         self._off = Refusal(Reason.KUBELET_UNTESTED, what=untested) if is_off else None
@@ -93,7 +95,7 @@ class Publisher(ABC):
         self._publish(pod, pod.in_order[0] if self._known.scope is Scope.CONTAINER else None)
 
     def allocated(self, pod: Pod, container: Container) -> None:
-        """Publish the topology for the pod's next container, if the scope gives it a decision of its own."""
+        """Under the scope ``container``, publish the topology for the pod's next container."""
         following = pod.in_order[pod.in_order.index(container) + 1 :]
         if following and self._known.scope is Scope.CONTAINER:
             self._publish(pod, following[0])
@@ -110,7 +112,7 @@ class Publisher(ABC):
 
 
 class Steering(Publisher):
-    """Steering without the gate, which guesses the next request."""
+    """Steering without the binding gate. The next pod is unknown, so its request is guessed."""
 
     _seen: tuple[Request, ...] = ()
 
@@ -147,7 +149,10 @@ class Steering(Publisher):
 
 
 class Turns(Publisher):
-    """Steering behind the binding gate: each pod is known before its admission. The marker is served."""
+    """Steering with the binding gate, which announces each pod before its admission.
+
+    In this mode, numaplace also offers the marker resource.
+    """
 
     _EXTRA_RESOURCES = frozenset({MARKER})
     _turn = Turn()

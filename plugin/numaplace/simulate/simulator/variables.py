@@ -1,4 +1,4 @@
-"""The ``NUMAPLACE_GPU_*`` variables of a simulated container."""
+"""Computes a simulated container's ``NUMAPLACE_GPU_*`` environment variables (``core.variables``)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from numaplace.simulate.simulator.machine import numa_topology
 def simulated_variables(
     machine: Machine, held: Mapping[ResourceName, Collection[DeviceId]]
 ) -> dict[str, str]:
-    """Return the daemon's values, as far as the scenario states the addresses and names."""
+    """Return the variables that the daemon would set for a container with the devices ``held``.
+
+    The values use only those PCI addresses and RDMA device names that the scenario states.
+    """
     located = machine.located
     gpus: list[Function] = []
     nics: dict[ResourceName, list[Function]] = {}

@@ -1,1 +1,1 @@
-"""Scenarios from other tools' descriptions of a machine: ``simulate --from-topology``."""
+"""Builds a simulator scenario from the output of a tool such as lstopo, for ``simulate --from-topology``."""

@@ -19,9 +19,10 @@ _NAMING = ("type", "os_index", "pci_busid", "numaid", "busid")
 
 
 def _parse_mask(text: str) -> frozenset[int]:
-    """Return the set bits of hexadecimal 32-bit words, the highest word first.
+    """Return the positions of the bits that are set in a mask.
 
-    hwloc leaves a word of zeros empty: ``0x1,,0x3`` has the bits 0, 1 and 64.
+    The mask is a list of hexadecimal 32-bit words, with the most significant word first. hwloc leaves a word
+    of zeros empty: ``0x1,,0x3`` has the bits 0, 1 and 64.
     """
     bits: set[int] = set()
     for number, word in enumerate(reversed(text.lower().split(","))):
@@ -40,7 +41,10 @@ MASK = Kind(f"a hexadecimal mask of at most {MAX_CPU + 1} bits, such as 0000ffff
 
 
 def attribute(element: Element, name: str, kind: Kind[T], *, source: str, default: str = "") -> T:
-    """Return an attribute's value; ``default`` is the text of a missing one. Raises ``TopologyError``."""
+    """Return an attribute's value, parsed as ``kind``. Raises ``TopologyError`` if the value is invalid.
+
+    If the attribute is missing, the text ``default`` is parsed instead.
+    """
     text = element.get(name, default).strip()
     try:
         return kind.parse(text)

@@ -1,4 +1,4 @@
-"""The description of a machine that the readers of all topology formats return."""
+"""The data types that describe a machine. The reader of each topology file format returns them."""
 
 from __future__ import annotations
 
@@ -28,9 +28,10 @@ def invalid(where: str, value: str, *, expected: str) -> TopologyError:
 
 @dataclass(frozen=True, slots=True)
 class PciDevice:
-    """A GPU or NIC. ``numa`` is ``None``, and ``vendor`` is empty, if the file does not state them.
+    """A GPU or NIC. If the topology file does not state them, ``numa`` is ``None`` and ``vendor`` is empty.
 
     ``rdma`` is false for a NIC that has no RDMA device. Such NICs appear only in the files of lstopo.
+    ``manages_switches`` is true for a NIC port that only manages NVSwitches (``switch_ports``).
     """
 
     kind: DeviceKind
@@ -54,8 +55,9 @@ class PciDevice:
 class Hardware:
     """A machine. CPUs, memory and distances are empty if the file lacks them.
 
-    ``nodes`` are in the order of their ids, and ``distances`` are by pair of ids. ``notes`` are sentences
-    about what the reader has assumed or ignored. ``links`` counts the NVLinks or XGMI links by pair of ids.
+    ``nodes`` are in the order of their ids, and ``distances`` maps each pair of NUMA node ids to its
+    distance. ``notes`` are sentences about what the reader has assumed or ignored. ``links`` maps a pair of
+    GPU ids to its number of NVLinks or XGMI links.
     """
 
     nodes: tuple[NumaNode, ...]

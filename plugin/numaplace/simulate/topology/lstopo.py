@@ -1,8 +1,8 @@
 """Reads hwloc's XML, as ``lstopo --of xml`` writes it in versions 1 to 3.
 
 The file is a tree of ``object`` elements. Objects with CPUs have the masks ``cpuset`` and ``nodeset``. A PCI
-host bridge is a child of the object that it is local to, and has its bridges and devices below it, as in
-sysfs.
+host bridge is a child of the nearest such object, for example a CPU package. Further bridges and the devices
+are nested below the host bridge, as in sysfs.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ _PCI_TYPE = matching(
 _BUSES = matching(r"[0-9a-fA-F]{4,8}:\[[0-9a-fA-F]{2}-[0-9a-fA-F]{2}\]", "buses such as 0000:[10-1f]")
 _INFINIBAND_CLASSES = ("0207", "0c06")
 _OPENFABRICS_TYPE, _OPENFABRICS_BIT = 3, 1 << 5
-"""The ``osdev_type`` of an RDMA device: a number until version 2, and one bit of a mask from version 3."""
+"""The ``osdev_type`` of an RDMA device. It is a number in hwloc 1 and 2, and one bit of a mask in hwloc 3."""
 _MAX_BASE_PAGE_BYTES = 64 << 10
 _TWO_LANES = "3.9"
-"""The first characters of the link speed, in GB/s, of two PCIe 4 lanes.
+"""A PCIe 4 link with two lanes has a ``pci_link_speed`` (in GB/s) that starts with these characters.
 
 The file does not state the number of lanes, so it is inferred from the speed.
 """
@@ -85,7 +85,7 @@ class _Reader:
         each CPU on one node only, and gives the nodes with CPUs the lowest ids. So each CPU is assigned to
         the first node that lists it.
         """
-        # Version 1 has no NUMANode on a machine with only one.
+        # On a machine with a single NUMA node, hwloc 1 writes no NUMANode object.
         elements = self._objects("NUMANode") or self._objects("Machine")
         taken: frozenset[int] = frozenset()
         for element in sorted(elements, key=lambda element: self._number(element, "os_index")):
@@ -113,7 +113,7 @@ class _Reader:
         )
 
     def _distances(self) -> dict[tuple[int, int], int]:
-        """Return the kernel's distances. Other matrices, such as bandwidths, have other names."""
+        """Return the kernel's NUMA distances, from the matrix ``NUMALatency``. Other matrices are ignored."""
         for matrix in self._topology.findall("distances2[@type='NUMANode'][@indexing='os']"):
             if matrix.get("name", "NUMALatency") != "NUMALatency":
                 continue

@@ -1,4 +1,4 @@
-"""Reads NCCL's XML: a provider's ``NCCL_TOPO_FILE``, or the output of ``NCCL_TOPO_DUMP_FILE``.
+"""Reads NCCL's XML: a cloud provider's ``NCCL_TOPO_FILE``, or the output of ``NCCL_TOPO_DUMP_FILE``.
 
 In a virtual machine that hides the PCI tree, the daemon reads such a file as its ``host.topologyFile``. This
 module gives the devices the same PCI paths as the daemon does.
@@ -30,7 +30,7 @@ _CLASS = matching(r"((0[xX])?[0-9a-fA-F]{2,6})?", "a PCI class such as 0x030200"
 def read_nccl(system: Element, *, source: str) -> Hardware:
     """Return the machine of a ``system`` element. Raises ``TopologyError``."""
     notes = []
-    # The dump of an NVLink domain has all of its hosts.
+    # If NVLink connects several hosts, NCCL's dump describes all of these hosts.
     hosts = list(dict.fromkeys(cpu.get("host_hash") for cpu in system.findall("cpu")))
     if len(hosts) > 1:
         notes.append(f"The file describes {len(hosts)} hosts: using the first.")
@@ -87,6 +87,7 @@ def _manages_switches(pci: Element) -> bool:
 
 
 def _vendor(pci: Element) -> str:
-    # RCCL, AMD's port of NCCL, names a GPU's architecture in gcn.
+    # RCCL, AMD's port of NCCL, writes the attribute ``gcn`` (the GPU's architecture), so a GPU with that
+    # attribute is AMD's.
     implied = "" if pci.find("gpu[@gcn]") is None else AMD
     return pci.get("vendor", implied).strip().lower().removeprefix("0x")

@@ -1,4 +1,4 @@
-"""Splits a program's pasted output into lines of words, without the traces of terminals and Markdown."""
+"""Splits a program's pasted output into lines of words, and removes terminal codes and Markdown markup."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from numaplace.util.errors import INVISIBLE
 _STYLE = re.compile(r"(?:[\x1b\ufffd\u241b]|\^\[|ESC|\\(?:e|033|x1[bB]|u001[bB]))?\[[0-9;]{0,20}[mK]")
 """Matches terminal styles, such as nvidia-smi's underlined heading.
 
-Pasting may lose, replace or spell out their escape character.
+A style starts with the escape character. In pasted text, that character may be missing, replaced, or spelt
+out, for example as ``ESC``.
 """
 _MARKUP = re.compile(r"[|`*>#]")
-"""Markdown's tables, code, emphasis and quotes, and comments."""
+"""Matches the characters that mark Markdown's tables, code, emphasis and quotes, and the comment sign."""
 _DASH = re.compile(r"[\u2010-\u2015\u2212]")
 
 
@@ -31,7 +32,7 @@ class Line:
 
 
 def lines_of(text: str, *, source: str) -> list[Line]:
-    """Return the lines that have words, which excludes the ruled lines of a table."""
+    """Return the lines that contain a letter or digit. Separator lines such as ``---`` are skipped."""
     text = _DASH.sub("-", INVISIBLE.sub(" ", _MARKUP.sub(" ", _STYLE.sub("", text))))
     return [
         Line(f"{source}:{number}", line.split())

@@ -23,7 +23,7 @@ _READERS = {"topology": read_lstopo, "system": read_nccl}
 _ROOT = re.compile(r"<(topology|system)[\s/>]")
 _FIRST_TAG = re.compile(r"^[ \t]*(?:<\?xml[^<>]*>|(?=<))", re.MULTILINE)
 _MAX_DEPTH = 32
-"""Real machines have about 15 levels of elements."""
+"""The limit on the nesting of XML elements. The files of real machines have about 15 levels."""
 
 
 def read_hardware(file: Path) -> Hardware:
@@ -61,8 +61,8 @@ def _parse(text: str, source: str) -> Hardware:
 def _only_xml(text: str, root: str) -> str:
     """Remove the text around the XML, such as prompts or a ConfigMap's keys, but keep the line numbers.
 
-    The XML declaration is removed too, because the text is already decoded, perhaps from another encoding
-    than the declaration names.
+    The XML declaration is removed too, because the encoding that it names may no longer apply: the text has
+    already been decoded.
     """
     text = INVISIBLE.sub(" ", text)
     start = first.end() if (first := _FIRST_TAG.search(text)) else 0

@@ -33,7 +33,10 @@ _LINKS, _END = "Link Type between two GPUs", "End of ROCm SMI Log"
 _SIGNS = ("between two GPUs", "(Topology) Numa")
 _AFFINITY = re.compile(r"GPU\[([0-9]{1,4})\] ?: \(Topology\) Numa (Node|Affinity) ?: ?(.*)")
 _NODES = {str(node): node for node in range(MAX_NODE + 1)} | dict.fromkeys(("-1", "4294967295", "N/A"))
-"""Old versions print -1 without its sign."""
+"""Maps each valid ``Numa Affinity`` to its NUMA node, or to ``None`` if the NUMA node is unknown.
+
+Old versions of rocm-smi print -1 as the unsigned number 4294967295.
+"""
 _XGMI = "XGMI"
 _LINK_TYPES = (_XGMI, "PCIE", "XXXX", "N/A")
 _COMPLETE = "paste the whole output of rocm-smi --showtopo, without wrapped lines"
@@ -50,7 +53,8 @@ def read_rocm_smi(text: str, *, source: str) -> Hardware | None:
         if gpu not in node_of:
             raise TopologyError((f"{lines[-1].where}: the Numa Affinity of {gpu} is missing: {_COMPLETE}",))
     if not types:
-        # Without the matrix, only the last line shows that no GPU is missing.
+        # Without the matrix of link types, the number of GPUs is unknown. Require rocm-smi's closing line,
+        # which shows that the text was not cut off.
         if not any(_END in line.text for line in lines):
             raise TopologyError((f'{lines[-1].where}: "{_END}" is missing: {_COMPLETE}',))
         notes.append("The file has no link types: assuming equal links between all GPUs.")

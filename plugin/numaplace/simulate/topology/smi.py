@@ -1,12 +1,13 @@
 """Builds a machine from the matrix that ``nvidia-smi topo -m`` prints.
 
 The matrix has no PCI tree. Instead, each cell has the *level* at which two devices are connected, such as
-PIX, PXB or PHB. The levels nest, so a tree can be derived from them. An *island* of a level is a set of
-devices that are connected by that level or nearer ones. Each PIX island becomes a switch, each PXB island a
-root port, and each PHB island a host bridge.
+PIX, PXB or PHB. ``core.model.pci.Level`` defines the levels. Each level includes the nearer levels, so a tree
+can be derived from them. An *island* of a level is a set of devices that are connected by that level or
+nearer ones. Each PIX island becomes a PCIe switch, each PXB island a root port, and each PHB island a host
+bridge.
 
-For example, if GPU0 and GPU1 are both PIX to NIC0, all three share a switch, although the cell of the two
-GPUs only says ``NV12``.
+For example, suppose that the cell of GPU0 and GPU1 says ``NV12``, which names their NVLinks and hides their
+level. If both GPUs have the level PIX to NIC0, all three devices share a switch.
 """
 
 from __future__ import annotations
@@ -67,7 +68,8 @@ def _islands(rows: Sequence[Row], level: Level) -> dict[str, int]:
 def _gpu_nodes(rows: Sequence[Row]) -> dict[str, int]:
     """Return each GPU's NUMA node.
 
-    If the matrix states none for a GPU, it gets the NUMA node of a GPU beside it, or else an unused id.
+    If the matrix states no NUMA node for a GPU, that GPU gets the NUMA node of a neighbouring GPU
+    (``is_beside``). If it has no neighbour, it gets an unused NUMA node id.
     """
     gpus = [row for row in rows if row.is_gpu]
     island = _islands(rows, Level.NODE)
@@ -83,11 +85,12 @@ def _gpu_nodes(rows: Sequence[Row]) -> dict[str, int]:
             return gpu.cpus == other.cpus
         if island[gpu.name] == island[other.name]:
             return True
-        # Without any affinity, GPUs are together unless a SYS separates their islands.
+        # If neither GPU has a CPU affinity, assume that they share a NUMA node, unless the matrix has the
+        # level SYS between their islands.
         return not (gpu.cpus or other.cpus) and (island[gpu.name], island[other.name]) not in apart
 
-    # On NVIDIA Grace, a GPU has several NUMA nodes, such as 0,2-17. The lowest is that of the CPUs, and the
-    # others belong to the GPUs' memory.
+    # On NVIDIA Grace, a GPU has several NUMA nodes, such as 0,2-17. The lowest NUMA node has the CPUs, and
+    # the others belong to the GPUs' memory.
     node_of = {gpu.name: min(gpu.nodes) for gpu in gpus if gpu.nodes}
     for gpu in gpus:
         if gpu.name not in node_of:
@@ -100,7 +103,10 @@ def _gpu_nodes(rows: Sequence[Row]) -> dict[str, int]:
 
 
 def _nic_node(nic: Row, gpu_nodes: Mapping[str, int]) -> int | None:
-    """Return the NUMA node of the nearest GPUs; ``None`` if they have several, or all GPUs are remote."""
+    """Return the NIC's NUMA node, which is taken from the GPUs that are nearest to the NIC.
+
+    Return ``None`` if these GPUs are on different NUMA nodes, or if every GPU has the level SYS to the NIC.
+    """
     levels = {gpu: nic.levels.get(gpu, Level.SYS) for gpu in gpu_nodes}
     nearest = min(*levels.values(), Level.NODE)
     nodes = {gpu_nodes[gpu] for gpu, level in levels.items() if level == nearest}

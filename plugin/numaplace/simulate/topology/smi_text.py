@@ -44,9 +44,10 @@ _COMPLETE = "paste the whole output of nvidia-smi topo -m, without wrapped lines
 class Row:
     """One device's row of the matrix.
 
-    ``levels`` has the PCI level to each other device. It omits the GPUs in ``nvlinks``, because their cells
-    show the NVLink instead of the level. ``cpus`` and ``nodes`` are a GPU's affinities; they are empty if
-    unknown. ``is_shortened`` is true if the CPU list was probably cut.
+    ``levels`` has the PCI distance to each other device, such as PIX or SYS (``core.model.pci.Level``). It
+    omits the GPUs in ``nvlinks``, because their cells show the NVLink instead of the level. ``cpus`` and
+    ``nodes`` are a GPU's affinities; they are empty if unknown. ``is_shortened`` is true if the CPU list was
+    probably cut.
     """
 
     name: str
@@ -87,7 +88,10 @@ def read_matrix(text: str, *, source: str) -> tuple[Sequence[Row], int]:
 
 
 def _is_heading(lines: Sequence[Line]) -> bool:
-    """Return whether the first line is a heading: it has the affinities, or the first GPU's row follows."""
+    """Return whether the first of the lines is the heading of a matrix.
+
+    A heading names a GPU. It also has the column ``CPU Affinity``, or is followed by the row of that GPU.
+    """
     words = lines[0].words
     gpu = next(filter(_GPU.fullmatch, words), None)
     if gpu is None or _SELF in words:
@@ -96,7 +100,10 @@ def _is_heading(lines: Sequence[Line]) -> bool:
 
 
 def _device_names(heading: Line) -> list[str]:
-    """Return the names from the first GPU to the affinities. A prompt or a label may precede them."""
+    """Return the device names in the heading, which end where the affinity columns begin.
+
+    Words before the first GPU's name, such as a shell prompt, are skipped.
+    """
     first = next(number for number, word in enumerate(heading.words) if _GPU.fullmatch(word))
     names = list(takewhile(lambda word: word not in ("CPU", "NUMA"), heading.words[first:]))
     if len(names) > MAX_DEVICES:
@@ -111,7 +118,8 @@ def _row(line: Line, names: Sequence[str], *, columns: Sequence[str], ends_text:
     name, *cells = line.words
     is_gpu = bool(_GPU.fullmatch(name))
     most = len(names) + (len(columns) if is_gpu else 0)
-    # Affinities may be blank. In the text's last line, only a final N/A shows that the row is not truncated.
+    # A row may have fewer cells, because affinities may be blank. But a short row at the end of the text may
+    # have been cut off, so it is accepted only if it ends with N/A.
     least = most if ends_text and line.words[-1] != _UNKNOWN else len(names)
     if not least <= len(cells) <= len(names) + len(columns):
         raise TopologyError((f"{line.where}: {name} has {len(cells)} cells, expected {most}: {_COMPLETE}",))

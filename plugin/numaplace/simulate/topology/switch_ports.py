@@ -1,9 +1,10 @@
-"""Leaves out the ports that manage NVSwitches.
+"""Removes the NIC ports that only manage NVSwitches from a machine's devices, because they reach no network.
 
 The daemon recognises these ports by their Vital Product Data (``adapters.host.switch_ports``), which a
-topology file lacks. This module instead requires two properties, which the ports have in the ``lstopo``
-output of AWS's p6-b200. First, the port has the PCI ids of that board's ConnectX-7. Second, its PCIe link has
-only two lanes, whereas a ConnectX-7 for a network has eight or more.
+topology file lacks. This module recognises a port by two other properties, which were seen in the ``lstopo``
+output of AWS's p6-b200 instances. First, the port has the same PCI ids as the ConnectX-7 that manages the
+NVSwitches there. Second, its PCIe link has only two lanes, whereas a ConnectX-7 for a network has eight or
+more.
 """
 
 from __future__ import annotations

@@ -23,16 +23,18 @@ from numaplace.simulate.topology.hardware import NVIDIA, Hardware, PciDevice
 _OTHER_GPU, _NIC, _OTHER_NIC, _VF = (f"example.com/{name}" for name in ("gpu", "nic", "other-nic", "vf"))
 _VFS_PER_PORT, _NETWORK_PODS = 8, 8
 _MOST_PORTS = 16
-"""A file with more NICs than this is taken to list the VFs themselves."""
+"""If a file has more NICs than this, they are assumed to be VFs and not physical ports."""
 _MIB, _GIB = 1 << 20, 1 << 30
 
 
 @dataclass(frozen=True, slots=True)
 class TypicalWorkload:
-    """The devices of each resource, the amounts of each pod, the chart's ``goal``, and the assumptions.
+    """The invented resources and pods of a machine.
 
-    ``story`` describes the pods in a sentence. ``vfs`` is the number of VFs that replace each device; 0 if
-    pods get whole devices.
+    ``resources`` has the devices of each resource, and ``pods`` has the requests of each pod. ``goal`` is the
+    Helm chart's name for a strategy: ``pack`` or ``spread``. ``story`` describes the pods in a sentence, and
+    ``notes`` state the assumptions. ``vfs`` is the number of SR-IOV virtual functions (VFs) into which each
+    NIC is divided. It is 0 if pods get whole devices.
     """
 
     resources: Mapping[str, Sequence[PciDevice]]
@@ -44,7 +46,7 @@ class TypicalWorkload:
 
     @property
     def pods_without_nics(self) -> Mapping[str, Mapping[str, Any]]:
-        """The pods without the NICs that they request beside GPUs."""
+        """The same pods, with the NICs removed from the requests of the pods that have GPUs."""
         return {name: {key: pod[key] for key in pod if key != _NIC} for name, pod in self.pods.items()}
 
 
@@ -131,10 +133,10 @@ def _nearest(gpu: PciDevice, nics: Sequence[PciDevice]) -> set[PciDevice]:
 
 
 def _share_of_each(nodes: Sequence[NumaNode], users: Sequence[int | None]) -> tuple[int, int]:
-    """Return CPUs and bytes for each GPU or pod, such that together they fill at most half of a NUMA node.
+    """Return the number of CPUs and the bytes of memory to request for each GPU, or for each pod.
 
-    ``users`` has the NUMA node of each GPU or pod, or ``None`` if it may be on any. Half of the CPUs and
-    memory stay free, so that only the devices decide the result.
+    ``users`` has the NUMA node of each GPU or pod, or ``None`` if it may be on any. At least half of each
+    NUMA node's CPUs and memory stays free, so that only the devices decide the result.
     """
     counts = Counter(users)
     cpus, sizes = [], []
@@ -148,5 +150,5 @@ def _share_of_each(nodes: Sequence[NumaNode], users: Sequence[int | None]) -> tu
 
 
 def _amounts(cpus: int, memory_bytes: int) -> dict[str, Any]:
-    """Return a container's amounts. On a very small machine it requests none."""
+    """Return a container's amounts. They are empty if the machine is too small to give it CPUs and memory."""
     return {"cpu": cpus, "memory": binary_text(memory_bytes)} if cpus and memory_bytes > 0 else {}

@@ -1,4 +1,7 @@
-"""Writes the scenario of a machine, and names each assumption."""
+"""Writes a simulator scenario for a machine that was read from a topology file.
+
+Facts that the file lacks are assumed, and the scenario has a note for each assumption.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +28,10 @@ _KUBELET = "Assuming the kubelet's defaults: no Topology Manager policy, and no 
 
 @dataclass(frozen=True, slots=True)
 class TopologyScenario:
-    """A scenario as plain values, and parsed. The notes of ``parsed`` are the assumptions.
+    """A scenario in two forms: ``document`` has its plain YAML values, and ``parsed`` is ready to simulate.
 
-    If pods request NICs beside GPUs, ``without_nics`` is the scenario without these requests.
+    ``parsed.notes`` state the assumptions. If pods request NICs as well as GPUs, ``without_nics`` is the same
+    scenario without the requests for NICs.
     """
 
     title: str
@@ -43,7 +47,11 @@ class TopologyScenario:
 
 
 def scenario_of(hardware: Hardware, *, source: str) -> TopologyScenario:
-    """Return the scenario; ``ScenarioError`` if the file contradicts itself, as with a CPU in two cores."""
+    """Return the machine's scenario.
+
+    Raises ``ScenarioError`` if the topology file contradicts itself, for example by listing a CPU in two
+    cores.
+    """
     hardware = _with_memory(_with_cpus(hardware))
     workload = typical_workload(hardware)
     node = _node(hardware) | {"devices": list(_devices(workload)), "links": list(_links(hardware, workload))}
@@ -82,7 +90,8 @@ def _steps(pods: Mapping[str, Mapping[str, Any]]) -> list[dict[str, Any]]:
 def _with_cpus(hardware: Hardware) -> Hardware:
     """Give assumed CPUs to each NUMA node that has no CPUs of its own.
 
-    Some providers' files repeat the same CPU mask for all NUMA nodes.
+    That includes a NUMA node whose CPUs overlap those of an earlier NUMA node, because some cloud providers'
+    files repeat the same CPU mask for all NUMA nodes.
     """
     unused = (cpu for cpu in count() if not any(cpu in node.cpus for node in hardware.nodes))
     size = max(len(node.cpus) for node in hardware.nodes) or _ASSUMED_CPUS
