@@ -30,7 +30,8 @@ runpy.run_module("numaplace", run_name="__main__")
 """
 """A program that runs ``python -m numaplace``, and kills itself when its parent exits.
 
-It notices the exit by reading stdin: the parent's end of that pipe is closed even by a SIGKILL.
+The program notices the exit by reading stdin, which is a pipe from the parent. The kernel closes the parent's
+end of the pipe even if the parent is killed with SIGKILL.
 """
 
 
@@ -47,9 +48,9 @@ class DaemonProcess:
     async def wait_line(
         self, wanted: Callable[[LogLine], bool], *, since: int = 0, timeout_seconds: float | None
     ) -> LogLine:
-        """Return the first wanted log line after the first ``since`` lines; ``PeerError`` if none comes.
+        """Return the first log line for which ``wanted`` is true. The first ``since`` lines are skipped.
 
-        Without a timeout, it waits until the daemon exits.
+        Raises ``PeerError`` if the daemon exits, or the timeout passes, before such a line is logged.
         """
 
         async def found() -> LogLine:
@@ -85,8 +86,8 @@ class DaemonProcess:
             self._grown.notify_all()
 
     def send(self, number: signal.Signals) -> None:
-        # Avoid ``Process.send_signal``: in Python 3.11 it polls whether the child has exited, which takes the
-        # exit code away from asyncio's own wait (python/cpython#87744).
+        # Avoid ``Process.send_signal``: in Python 3.11 it polls whether the child has exited, and that poll
+        # consumes the exit code for which asyncio is waiting (python/cpython#87744).
         if self._process.returncode is None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self._process.pid, number)

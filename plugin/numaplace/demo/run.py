@@ -1,8 +1,8 @@
-"""``numaplace demo``: admits the same pods under each setting, on an emulated kubelet with the daemon.
+"""``numaplace demo``: admits the same pods once for each strategy, with the daemon on an emulated kubelet.
 
-The real daemon runs as a child process. It reads its devices from files (the source ``declared``). It gets
-the pods' specs from the Pods API, as in an installation. The emulator follows the kubelet's allocation steps
-for Topology Manager policy ``none``, and the result is read back through PodResources. The machine is
+The real daemon runs as a child process. It reads its devices from YAML files, which ``demo.story`` writes. It
+gets the pods' specs from the Pods API, as in an installation. The emulator follows the kubelet's allocation
+steps for Topology Manager policy ``none``, and the result is read back through PodResources. The machine is
 simulated, and random choices have a seed.
 """
 
@@ -37,14 +37,17 @@ from numaplace.demo.story import (
 from numaplace.util.errors import InputError, PeerError
 
 HANG_SECONDS = 120.0
-"""The limit of each wait. Only a hung daemon takes this long, because an exit is noticed at once."""
+"""The timeout of each wait for the daemon or the kubelet.
+
+Only a hung daemon reaches this timeout. If the daemon exits, the wait ends at once.
+"""
 MAX_TMPDIR_BYTES = 28
 """The longest path of the temporary directory.
 
 With a longer one, the daemon's socket paths would exceed the 107 bytes that Linux allows.
 """
 RUNS_AT_A_TIME = 2
-"""A run mostly waits for its daemon's start, which keeps one core busy."""
+"""How many settings run concurrently. Most of a run is the start of its daemon, which keeps one core busy."""
 
 SEED = 2
 NOT_ASKED = "the kubelet picks at random"
@@ -65,7 +68,11 @@ class Landing:
 
 @dataclass(frozen=True, slots=True)
 class DemoRun:
-    """The result of one setting: the placements of the arriving pods, and all pods' devices in the end."""
+    """The result of the run with one ``DemoSetting``, which is a strategy with its weights.
+
+    ``landings`` says where each arriving pod was placed. ``held`` counts the devices of all pods at the end
+    of the run.
+    """
 
     setting: DemoSetting
     landings: tuple[Landing, ...]
@@ -163,7 +170,10 @@ async def _admit_pod(
 
 
 def _full_nodes_text(held: Held, resource: ResourceName) -> str:
-    """Name the pods that hold all devices of a NUMA node; empty if no NUMA node is full."""
+    """Return a text that names the pods on each NUMA node that has no free device of the resource.
+
+    The text is empty if both NUMA nodes have free devices.
+    """
     texts = []
     for node in (0, 1):
         counts = {pod.name: held[resource, node, pod.name] for pod in (*RUNNING, *ARRIVING)}

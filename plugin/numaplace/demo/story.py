@@ -1,4 +1,4 @@
-"""The demo's node and pods. They are few enough to follow, and each strategy places them differently."""
+"""The demo's node and pods. The pods are few enough to follow, and each strategy places them differently."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _MEMORY_BYTES = 64 << 30
 
 @dataclass(frozen=True, slots=True)
 class DemoPod:
-    """A pod with one container. With ``running_on``, it already runs on that NUMA node at the start."""
+    """A pod with one container. If ``running_on`` is set, the pod runs on that NUMA node from the start."""
 
     name: str
     devices: Mapping[ResourceName, int]
@@ -36,9 +36,10 @@ class DemoPod:
 
 @dataclass(frozen=True, slots=True)
 class DemoSetting:
-    """A strategy with weights.
+    """A placement strategy, and the weights of the resources in its scores.
 
-    If ``strategy`` is ``None``, the kubelet chooses devices without the plugin.
+    If ``strategy`` is ``None``, the kubelet chooses devices without calling numaplace's
+    GetPreferredAllocation.
     """
 
     strategy: Strategy | None
@@ -84,7 +85,10 @@ def machine() -> EmulatedNode:
 
 
 def write_host(root: Path) -> None:
-    """Write the NUMA nodes to sysfs, and declare 4 GPUs and a dual-port NIC with 8 VFs on each."""
+    """Write a mock sysfs with two NUMA nodes, and the files that list the mock devices.
+
+    Each NUMA node has 4 GPUs, and a dual-port NIC with 8 VFs.
+    """
     topology = machine().topology
     files = {"sys/devices/system/node/online": ranges(topology.nodes)}
     for node in topology.nodes:

@@ -1,7 +1,8 @@
 """The objects that ``kubectl numaplace doctor`` collects, and passes to the ``doctor`` of each node.
 
 A daemon may not list Nodes, policies or webhooks, so the kubectl plugin reads them with its user's
-credentials. It sends only names and requests. Each line has a keyword and a value::
+credentials. It sends only the objects' names and the pods' resource requests, as text. Each line has a
+keyword and a value::
 
     node worker-1
     daemon worker-1
@@ -15,7 +16,8 @@ credentials. It sends only names and requests. Each line has a keyword and a val
 
 A device plugin is *stranded* if it is redirected to register with numaplace, and no daemon relays it. The
 kubectl plugin itself finds the stranded plugins and the unused redirection policies, because its command
-``cleanup`` has to repair them even when no daemon is left. ``doctor.rollout`` describes further lines.
+``cleanup`` has to repair them even when no daemon is left. ``doctor.rollout`` describes the lines about the
+pods' requests.
 
 ``daemon.features.relay`` explains how plugins are redirected, relayed and attached. The *binding gate* is the
 webhook that announces a pod to its node's daemon before the pod is bound.
@@ -57,7 +59,7 @@ class Policies:
     def has_bound(self, suffix: str) -> bool:
         """Return whether the names of a policy and of a binding end with this suffix.
 
-        Only the suffix is compared, because the chart begins each name with that of the Helm release.
+        Only the suffix is compared, because the chart begins each name with the name of the Helm release.
         """
         return all(any(name.endswith(suffix) for name in names) for names in (self.names, self.bindings))
 
@@ -88,18 +90,18 @@ class ClusterObjects:
     affinity_webhooks: tuple[str, ...]
     """The MutatingWebhookConfigurations that add node affinity to pods, and have a ``caBundle``."""
     waits: tuple[str, ...]
-    """Some of the namespaces and pods that have the label to wait for alignment.
+    """Some of the namespaces and pods that have the label ``WAIT_LABEL`` (``gate.waiting``).
 
     They are collected only if there is no binding gate.
     """
     probe: str
     """The API server's response to a dry-run binding to ``node``."""
     rollouts: tuple[rollout.Rollout, ...]
-    """The rollouts on ``node``."""
+    """For each DaemonSet of numaplace on ``node``, the data to tell whether a second daemon pod would fit."""
     unread: frozenset[str]
     """Each ``Listing`` that failed. Its objects are unknown, not absent."""
     unserved: frozenset[str]
-    """Each ``Listing`` whose kind the API server does not have."""
+    """Each ``Listing`` of a kind of object that this API server does not serve."""
     unknown_keywords: tuple[str, ...]
     """The keywords that this version does not know, which a newer kubectl plugin may send."""
 

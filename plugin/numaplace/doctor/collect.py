@@ -149,14 +149,15 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
 
 
 async def _kubelet(options: ProbeOptions, env: Mapping[str, str]) -> tuple[KubeletFact, str]:
-    """Return the kubelet's configuration, and where its file differs from configz.
+    """Return the kubelet's configuration, and a text that says how its file differs from configz.
 
     configz is the running kubelet's own report of its configuration. The file is used instead of configz in
     these cases:
 
     - The user has named the file, or configz is unavailable.
     - The file agrees with configz.
-    - The file has changed since the kubelet started, or is invalid. Both matter at the kubelet's next start.
+    - The file has changed since the kubelet started, or is invalid. doctor must examine such a file, because
+      the kubelet will read it at its next start.
     """
     read = partial(
         probe_kubelet_config,
@@ -232,7 +233,7 @@ async def _daemon(client: DaemonClient) -> DaemonFact:
 
 
 def _scan(source: Source, config: Config) -> ScanFact:
-    """Scan for devices; for those without a NUMA node, also read ``numa_node`` in sysfs."""
+    """Scan for devices. For each device without a NUMA node, also read its file ``numa_node`` in sysfs."""
     scan: Scan = source.scan()
     raw = {}
     for device in scan.devices:
@@ -283,14 +284,15 @@ async def _calls(client: PodResources, socket: SocketFact, options: ProbeOptions
     """Call GetAllocatableResources, List and Get, once each.
 
     The kubelet allows bursts of only 10 calls, shared by all clients of the node. The duration of the first
-    call includes the time to connect. So List is called second, and its duration is that of the call alone.
+    call includes the time to connect. So List is called second, and its measured duration does not include
+    connecting.
     """
     limit = options.timeout_seconds
     allocatable, capacity = await _timed(options.clock, client.allocatable(timeout_seconds=limit))
     listed, pods = await _timed(options.clock, client.list(timeout_seconds=limit))
     get, got = None, None
     if pods:
-        # The kubelet has just listed this pod, so Get fails only if it is disabled.
+        # The kubelet has just listed this pod, so Get fails only if the kubelet does not serve that method.
         pod = pods[0]
         get, got = await _timed(options.clock, client.get(pod.namespace, pod.name, timeout_seconds=limit))
     return PodResourcesFact(

@@ -31,7 +31,7 @@ from numaplace.metrics.parse import Sample
 
 
 class PathKind(StrEnum):
-    """The type of the file at a path. ``denied`` means that it is unknown for lack of permission."""
+    """The type of the file at a path. ``denied`` means that doctor lacks the permission to find out."""
 
     MISSING = "missing"
     DENIED = "denied"
@@ -98,8 +98,8 @@ class CallFact:
 class PodResourcesFact:
     """The results of calling the PodResources API.
 
-    A call is ``None`` if it was not made, because there is no socket or, for ``get``, no pod to request.
-    ``got`` is true if Get returned a pod that List has.
+    ``list``, ``allocatable`` and ``get`` are ``None`` if the socket has no listener. ``get`` is also ``None``
+    if List returned no pod that doctor could pass to Get. ``got`` is true if Get returned the requested pod.
     """
 
     socket: SocketFact
@@ -167,11 +167,11 @@ class LimitsFact:
 
 @dataclass(frozen=True, slots=True)
 class PositionsFact:
-    """Where the kubelet's allocatable devices are on the PCI bus, and what is unknown about GPUs and NICs.
+    """The positions of the kubelet's allocatable devices on the PCI bus.
 
     ``flat_bus`` is true if a hypervisor hides the PCI tree. ``without_numa_node`` has an entry for each
-    resource that lacks NUMA nodes. The entry is the value of the setting ``numaFrom`` that would find them,
-    or an empty string if no value would.
+    resource of GPUs or NICs whose devices lack NUMA nodes. The entry is the value of the setting ``numaFrom``
+    with which the daemon would find these NUMA nodes. It is empty if no such value exists.
     """
 
     flat_bus: bool = False
@@ -190,9 +190,10 @@ class Facts:
     - ``memory`` has the bytes of memory and hugepages by NUMA node.
     - ``numa_shown`` is true if sysfs shows NUMA nodes.
 
-    ``directory`` is the kubelet's device-plugin directory. ``registry`` is the directory of its plugin
-    watcher, where some plugins have their sockets instead. ``nri_socket`` is only the file type of the
-    container runtime's socket: doctor does not connect, because the runtime would take it for a plugin.
+    ``directory`` is the kubelet's device-plugin directory. ``registry`` is the kubelet's directory
+    ``plugins_registry``, which some plugins use for their sockets instead. ``nri_socket`` is only the file
+    type of the container runtime's socket: doctor does not connect, because the runtime would mistake doctor
+    for an NRI plugin.
     """
 
     config: Config
@@ -203,15 +204,20 @@ class Facts:
     kubelet: KubeletFact
     topology: NumaTopology
     kubelet_differences: str = ""
-    """How the running kubelet differs from its file. If it does, ``kubelet`` is from configz."""
+    """How the running kubelet's settings differ from its configuration file.
+
+    If they differ, ``kubelet`` has the running settings, from the kubelet's endpoint ``/configz``.
+    """
     kubelet_program: str = ""
     node_name: str = ""
     left_plugins: Mapping[AttachRecord, Plugin] = field(default_factory=dict)
-    """The plugins to which a daemon was attached, and whose resources it has not handed back to them.
+    """The device plugins that a daemon has left without handing their resources back.
 
-    ``core.attaching`` explains both steps.
+    A daemon *attaches* to a plugin by registering the plugin's resource itself. It *hands the resource back*
+    by registering the plugin's socket again (``core.attaching``).
     """
     further_streams: tuple[AttachRecord, ...] = ()
+    """The plugins to which the kubelet has an extra ListAndWatch stream, since a daemon handed them back."""
     cluster_objects: ClusterObjects | None = None
     """The cluster's objects. They are known only if ``kubectl numaplace`` runs the command."""
     state_files: StateFiles | None = None
@@ -235,7 +241,7 @@ class Facts:
 
     @property
     def from_configz(self) -> bool:
-        """Whether ``kubelet`` is the running kubelet's own report."""
+        """Whether the field ``kubelet`` was read from the running kubelet's endpoint ``/configz``."""
         return any(source.startswith("configz ") for source in self.kubelet.sources)
 
     @property
@@ -248,6 +254,6 @@ class Facts:
 
     @property
     def kubelet_version(self) -> str:
-        """The kubelet's version, seen from here or by the daemon; empty if neither knows it."""
+        """The kubelet's version as doctor or the daemon knows it; empty if neither does."""
         steering = self.daemon.steering if self.daemon is not None else None
         return self.kubelet_program or (steering and steering.kubelet.version) or ""

@@ -20,9 +20,10 @@ class Level(StrEnum):
 class Finding:
     """One finding, in sentences for people. ``check`` is filled in by ``checks.table.examine``.
 
-    ``code`` names the condition within its check, whatever the level; codes are stable across releases.
-    ``detail`` is the evidence, and ``advice`` is the remedy, if one is needed. ``sets_kubelet`` is true if
-    the advice changes a kubelet setting; ``examine`` then adds how to do that on this node's distribution.
+    ``code`` identifies the condition within its check, for example ``socket-missing``. The same code can
+    occur with different levels. Codes are stable across releases. ``detail`` is the evidence, and ``advice``
+    is the remedy, if one is needed. ``sets_kubelet`` is true if the advice changes a kubelet setting;
+    ``examine`` then adds how to do that on this node's distribution.
     """
 
     level: Level

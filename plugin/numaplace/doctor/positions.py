@@ -1,4 +1,4 @@
-"""Locates the kubelet's devices on the PCI bus, by the same rules as ``assess`` and ``report``."""
+"""Locates the kubelet's devices on the PCI bus, as the commands ``assess`` and ``report`` do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Computes whether a node has room for a second daemon pod. ``doctor`` and ``assess`` use it.
+"""Computes whether a node has room for a second daemon pod. The commands ``doctor`` and ``assess`` use it.
 
 A rollout with ``maxSurge`` starts the new daemon beside the old one. If the new pod's requests do not fit,
 the scheduler evicts another pod for it. A daemon may not read DaemonSets, so the kubectl plugin lists the
@@ -10,9 +10,9 @@ objects and writes these lines::
     daemon-pod worker-1 numaplace/numaplace/main app,cpu=250m,memory=96Mi pod overhead limits,memory=256Mi
     strategy numaplace/numaplace RollingUpdate 1
 
-Each pod that has not ended has a ``requests`` line, including a daemon's pod. ``daemon-pod`` adds the
-daemon's namespace, DaemonSet and Helm release. ``strategy`` has a DaemonSet's update strategy and
-``maxSurge``. In the example, 650m of CPU are unrequested, so a second daemon fits.
+Each pod that has not ended has a ``requests`` line, including a daemon's pod. A daemon's pod also has a
+``daemon-pod`` line, with its namespace, DaemonSet and Helm release. ``strategy`` has a DaemonSet's update
+strategy and ``maxSurge``. In the example, 650m of CPU are unrequested, so a second daemon fits.
 """
 
 from __future__ import annotations
@@ -51,8 +51,9 @@ class Rollout:
     """The replacement of one node's daemon.
 
     ``free`` is the amount of each resource that no pod requests while one daemon runs, or ``None`` if it is
-    unknown. ``surges`` says whether the new pod starts before the old one is deleted. It is also true if the
-    update strategy is unknown, because the chart surges by default when its value ``goal`` is set.
+    unknown. ``surges`` says whether the new pod starts before the old one is deleted. ``surges`` is also true
+    if the update strategy is unknown, because the Helm chart uses ``maxSurge`` by default when its value
+    ``goal`` is set.
     """
 
     daemon: DaemonPod
@@ -62,8 +63,9 @@ class Rollout:
     def lacking(self, *, cpu_millis: int | None = None) -> list[ResourceName]:
         """Return the resources that a second daemon would lack.
 
-        ``cpu_millis`` is a new CPU request for the daemon. It has to fit beside the present daemon, and in
-        later rollouts beside a daemon with the same new request.
+        ``cpu_millis`` is a proposed new CPU request for the daemon. In the next rollout, a pod with this
+        request has to fit beside the present daemon. In later rollouts, two pods with this request have to
+        fit.
         """
         if self.free is None:
             return []

@@ -1,4 +1,7 @@
-"""The running kubelet's configuration, for commands that have the daemon's credentials."""
+"""Reads the running kubelet's configuration from its endpoint ``/configz``.
+
+The command that calls this module needs the daemon's credentials, which it has in the daemon's pod.
+"""
 
 from __future__ import annotations
 

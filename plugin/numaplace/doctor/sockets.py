@@ -21,7 +21,10 @@ _PEER = struct.Struct("3i")
 
 
 def probe_socket(path: Path, *, procfs: Path) -> SocketFact:
-    """Return the listener at the path. ``procfs`` is that of this process's PID namespace."""
+    """Return whether a process listens at the path, and the name of that process.
+
+    ``procfs`` must be the procfs of this process's PID namespace.
+    """
     kind = kind_of(path)
     if kind is not PathKind.SOCKET:
         return SocketFact(path, kind, denied=kind is PathKind.DENIED)

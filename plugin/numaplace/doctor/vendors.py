@@ -1,4 +1,8 @@
-"""Names vendors' device plugins, and advises how to redirect them: to make them register with numaplace."""
+"""Builds doctor's advice about vendors' device plugins.
+
+Most of the advice says how to *redirect* a plugin, so that it registers with numaplace instead of the
+kubelet.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +27,10 @@ def restart_command(facts: Facts, plugin: KnownPlugin | None = None) -> str:
 
 
 def how_to_exclude(facts: Facts, resource: ResourceName) -> str:
-    """Return how to leave a resource to its plugin.
+    """Return advice on how to make numaplace ignore a resource, so that only its vendor's plugin serves it.
 
-    An entry in ``resources`` has to go too, or numaplace would keep waiting for the plugin to be redirected.
+    If the setting ``resources`` has an entry for the resource, the user must also remove that entry.
+    Otherwise numaplace would keep waiting for the plugin to be redirected.
     """
     if any(one.name == resource for one in facts.config.resources):
         return "remove its entry from resources, and add it to relay.exclude"
@@ -82,6 +87,6 @@ def _on_all_nodes(recipe: str, facts: Facts) -> str:
 
 
 def likely_plugin(facts: Facts, resource: ResourceName) -> KnownPlugin | None:
-    """Return the known plugin that listens beside the kubelet at a socket named for the resource."""
+    """Return the known plugin that probably serves the resource, judged by the names of listening sockets."""
     sockets = (one for one in (*facts.directory.sockets, *facts.registry.sockets) if one.listening)
     return next(filter(None, (plugin_at(one.path.name, resource) for one in sockets)), None)

@@ -36,7 +36,7 @@ from numaplace.util.supervise import end_tasks, supervise
 T = TypeVar("T")
 
 _DENIAL_REASONS = (Verdict.REJECT, Verdict.SPLIT, Verdict.UNAVAILABLE, Verdict.BUSY)
-"""The label values of the metric of denials.
+"""The values of the label ``reason`` of the metric ``numaplace_gate_denials_total``.
 
 No binding is ever denied as ``busy``. That series is kept at 0, so that existing queries still work.
 """
@@ -44,7 +44,8 @@ No binding is ever denied as ``busy``. That series is kept at 0, so that existin
 _WATCH_TIMES = WatchTimes(longest_pause=5.0, not_permitted_pause=10.0, rests=False)
 """The pauses before a failed watch is retried.
 
-They are shorter than a daemon's, because the gate has few replicas, and each binding needs these watches.
+They are shorter than the pauses of the daemon on each node. The gate has few replicas, so its retries add
+little load, and each binding needs these watches.
 """
 
 
@@ -69,7 +70,7 @@ class Settings:
 
 
 class Gate:
-    """One replica. Construct it on the event loop."""
+    """One replica of the gate. Construct it while the event loop is running."""
 
     def __init__(
         self,
@@ -156,9 +157,9 @@ class Gate:
             return self._problems.get(Problem.CERTIFICATE, "no valid certificate yet")
         if not self._daemons.listed:
             return self._problems.get(Problem.DAEMONS, "daemons not listed yet")
-        # Without the namespaces' labels, a new replica would allow the bindings of pods that wait for
-        # alignment (``gate.waiting``). But if the replica cannot list namespaces at all, it becomes ready and
-        # does its other work.
+        # Without the namespaces' labels, a new replica would allow the bindings of pods that should stay
+        # pending until a node can align them (``gate.waiting``). But if the replica cannot list namespaces at
+        # all, it becomes ready anyway, and works without those labels.
         has_tried = self._namespaces.listed or Problem.NAMESPACES in self._problems
         return "" if has_tried else "namespaces not listed yet"
 

@@ -1,4 +1,8 @@
-"""Limits the resources that admission reviews in flight use, so that no namespace can exhaust a replica."""
+"""Limits how much the webhook's concurrent admission reviews may use, in total and per namespace.
+
+An amount is, for example, a number of waiting bindings or of bytes. The limit per namespace keeps the pods of
+one namespace from exhausting a replica of the webhook.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ class Budget:
 
     @contextmanager
     def taking(self, namespace: str, amount: int = 1) -> Iterator[bool]:
-        """Hold the amount during the block if it fits; yield whether it does."""
+        """Reserve the amount during the ``with`` block, if both limits allow it. Yield whether they do."""
         fits = amount <= min(self._most - self.taken.total(), self._most_of_namespace - self.taken[namespace])
         held = Counter({namespace: amount} if fits else {})
         self.taken += held

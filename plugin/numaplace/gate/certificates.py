@@ -1,4 +1,9 @@
-"""The serving certificate: read from a directory, or kept in a Secret and the webhooks' ``caBundle``."""
+"""The TLS certificate of numaplace's admission webhooks.
+
+``DirectoryCertificate`` reads it from mounted files. ``SecretCertificate`` instead issues the certificate,
+and stores it in a Secret. The *bundle* is the list of certificates that the API server should trust, which
+the webhook configurations have as ``caBundle``.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ from numaplace.util.threads import in_thread
 VALIDITY = timedelta(days=365)
 RENEW_BEFORE = timedelta(days=120)
 CLOCK_SKEW = timedelta(days=1)
-"""A new certificate is backdated by this much, which covers a clock that was set to any local time."""
+"""A new certificate is backdated by this much, in case a clock was set to local time instead of UTC."""
 
 CERTIFICATE, KEY, BUNDLE = "tls.crt", "tls.key", "ca.crt"
 _VALIDATING = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
@@ -66,7 +71,8 @@ def _anonymous_file() -> BinaryIO:
 def self_signed(host: str, now: datetime, *, expires: datetime | None = None) -> KeyPair:
     """Return a new self-signed certificate.
 
-    It is its own trust anchor and is no CA, so no key exists that could sign another trusted certificate.
+    The API server trusts this certificate directly. There is no CA, so no key exists that could sign another
+    trusted certificate.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"numaplace-gate-{secrets.token_hex(4)}")])
@@ -157,9 +163,9 @@ class SecretCertificate:
         """Return the Secret's key pair and bundle, after replacing them if necessary.
 
         If the Secret's certificate is not valid yet, then the clock of the replica that issued it was ahead,
-        or this replica's clock is behind. The new certificate expires no earlier than that one, so it is
-        valid by both clocks. Otherwise a replica whose clock is a year ahead would find it expired, and the
-        two replicas would replace each other's certificates for ever.
+        or this replica's clock is behind. The replacement then expires no earlier than the Secret's
+        certificate, so that it is valid by both clocks. Otherwise a replica whose clock is a year ahead would
+        find the replacement expired, and the two replicas would replace each other's certificates for ever.
         """
         data = {name: base64.b64decode(text) for name, text in (secret.get("data") or {}).items()}
         now, previous = self._now(), b""

@@ -1,8 +1,8 @@
 """Finds each node's daemon by watching the daemons' pods, and sends requests to its ``/turn`` endpoint.
 
-A request for a *turn* announces a pod, so that the daemon can prepare the node for its admission. A *check*
-only returns the *verdict*, the daemon's prediction whether the node admits the pod, and reserves nothing. A
-*probe* is a periodic check with an empty pod.
+A request for a *turn* announces a pod, so that the daemon can prepare the node for its admission. The daemon
+responds with a *verdict*, its prediction whether the node admits the pod. A *check* is a request for the
+verdict alone, and reserves nothing. A *probe* is a periodic check with an empty pod.
 """
 
 from __future__ import annotations
@@ -31,9 +31,10 @@ CHECK_SECONDS = 1.0
 PROBES_AT_ONCE = 4
 REFRESH_SECONDS = 300.0
 MAX_CONNECTIONS = 320
-"""The most connections to daemons.
+"""The maximum number of connections to daemons.
 
-Each review in flight can have its own, so that no announcement waits for another pod's turn.
+The number is high enough for each admission review in flight to have its own connection. So the request for
+one pod never waits for a connection that another pod's request is using.
 """
 
 RESPONSE_SECONDS, RESPONSE_SHARE = 0.3, 1 / 8
@@ -47,7 +48,7 @@ timeout also tolerates a slower network.
 RETRY_PAUSES_SECONDS = (0.0, 0.05)
 """The pauses before the retries of a request whose connection was closed.
 
-If the daemon was killed, the first or second retry is refused, which shows that it does not run.
+If the daemon was killed, the first or second retry is refused, which shows that the daemon does not run.
 """
 
 RESTART_SECONDS = 120.0
@@ -187,7 +188,10 @@ class Daemons:
     async def _post_to_serving_pod(
         self, daemon: Daemon, request: TurnRequest, seconds: float
     ) -> TurnResponse:
-        """Try the node's daemon pods, newest first. During an upgrade, the newest may not be serving yet."""
+        """Send the request to the node's daemon pods, newest first, until one of them serves it.
+
+        During an upgrade, the newest pod may not be serving yet.
+        """
         deadline, responses = self._clock() + seconds, []
         failure = PeerError("its pod does not run", code=AWAY)
         for url in reversed(list(daemon.urls.values())):
@@ -242,8 +246,9 @@ class Daemons:
     async def probe(self, pods_wait: Callable[[], bool]) -> None:
         """Probe the daemons periodically, until cancelled.
 
-        The probes learn each daemon's resources, which the gate must already know when that daemon restarts.
-        They also notice when a failing daemon works again.
+        The responses tell the gate which resources each daemon serves. The gate must know them in advance,
+        because it denies the bindings of pods that need these resources while the daemon restarts. A probe
+        also shows when a failing daemon works again.
 
         Each probe also tells the daemon whether pods in the cluster wait for alignment (``pods_wait``, see
         ``gate.waiting``). ``numaplace assess`` can then learn this from any node.

@@ -1,9 +1,10 @@
 """Decides whether to allow one binding of a pod to a node.
 
-The gate asks the node's daemon for a *turn*: the daemon predicts the pod's admission, and publishes the
-device topology that suits it. A binding is denied in only three cases: the kubelet would certainly reject the
-pod, the daemon is down, or the pod has opted to wait for alignment (``gate.waiting``). The daemon's *verdict*
-says whether the node would admit and align the pod.
+The *gate* is the admission webhook for bindings. It asks the node's daemon for a *turn*: the daemon predicts
+the pod's admission, and publishes the device topology that leads the kubelet to the best NUMA nodes for that
+pod. A binding is denied in only three cases: the kubelet would certainly reject the pod, the daemon is down,
+or the pod has opted to wait for alignment (``gate.waiting``). The daemon's *verdict* says whether the node
+would admit and align the pod.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
 NUMA nodes.
@@ -35,19 +36,24 @@ from numaplace.util.logs import EventLog
 from numaplace.util.problem_log import ProblemLog
 
 MAX_READS, MAX_READS_OF_NAMESPACE = 16, 8
-"""The most pods that are read at a time. Each read costs a TLS handshake, and memory for the pod."""
+"""The maximum number of pods that the gate reads from the API server at a time.
+
+Each read costs a TLS handshake, and memory for the pod.
+"""
 
 MAX_WAITING, MAX_WAITING_OF_NAMESPACE = 160, 112
-"""The most bindings that may wait for a turn, since each holds a seat of API Priority and Fairness.
+"""The maximum number of bindings that may wait for a turn.
 
-The limit for one namespace is high enough to fill a node at once.
+Each waiting binding occupies one of the API server's concurrency seats (API Priority and Fairness). The limit
+for one namespace is high enough to bind a full node's pods at once.
 """
 
 LARGE_POD_BYTES = 16 * 1024
 MAX_LARGE_BYTES, MAX_LARGE_BYTES_OF_NAMESPACE = 16 << 20, 8 << 20
-"""The most bytes of large pods in the requests to daemons that are in flight.
+"""The maximum total size of the large pods that are being sent to daemons at one time.
 
-Smaller pods need no such limit, because the number of connections is limited.
+A pod is large if it exceeds ``LARGE_POD_BYTES``. Smaller pods need no such limit, because the number of
+connections is limited.
 """
 
 PROBE_POD = "numaplace-gate-probe"
@@ -59,7 +65,10 @@ The gate denies that binding, and reports its own state in the message of the de
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """The outcome of a review. ``denial`` is the message for the scheduler, or empty if it is allowed."""
+    """The outcome of a review.
+
+    ``denial`` is the message for the scheduler, or empty to allow the binding.
+    """
 
     result: BindingResult
     denial: str = ""
@@ -102,7 +111,7 @@ class Decider:
         metrics.waiting.set_function(lambda: self._turns.taken.total())
 
     async def decide(self, binding: Binding, *, deadline: float) -> Decision:
-        """Return the decision by ``deadline``, a time of the event loop. Any failure allows the binding."""
+        """Return the decision by ``deadline``, on the event loop's clock. Any failure allows the binding."""
         try:
             async with asyncio.timeout_at(deadline):
                 return await self._decide(binding, deadline)
@@ -154,8 +163,8 @@ class Decider:
             # alignment, so it needs a turn after all.
             return await self._decide_pod(binding, daemon, deadline)
         if not is_current and response.verdict == Verdict.REJECT:
-            # The watch's copy of the pod (``gate.unbound``) may lack a preemption, or another change of the
-            # pod that would alter the verdict.
+            # The watch's copy of the pod (``gate.unbound``) may be outdated. For example, the pod may have
+            # preempted other pods since. So read the pod again before denying its binding.
             judged, pod = pod, await self._read(binding)
             if pod is None:
                 return Decision(BindingResult.IGNORED)
@@ -177,13 +186,13 @@ class Decider:
         return Decision(BindingResult.STEERED if response.steered else BindingResult.UNSTEERED)
 
     async def _find(self, binding: Binding) -> tuple[PendingPod | None, bool]:
-        """Return the pod, and whether it is current enough for a denial."""
+        """Return the pod, and whether this version of the pod is recent enough to base a denial on it."""
         copy = self._unbound.pop_copy(binding.uid)
-        # The pod is also read from the API server if the watch's copy cannot be bound, because its scheduling
-        # gates may have been removed since the copy was made.
+        # The watch's copy (``gate.unbound``) may show a pod that cannot be bound, for example because it has
+        # scheduling gates. These may have been removed since, so the pod is then read from the API server.
         if copy is not None and (pod := pending_pod(copy.text, binding)):
-            # A pod that may wait for alignment needs a current copy. Since an older copy was made, the pod
-            # may have preempted others, or lost the label that makes it wait.
+            # A pod that may wait for alignment needs a current copy. An old copy may not show that the pod
+            # has preempted others, or has lost the label that makes it wait.
             is_new = copy.is_new()
             if is_new or not self._waiting.of(pod, binding.namespace).holds:
                 return pod, is_new
@@ -250,11 +259,14 @@ class Decider:
         return self._start_nomination(binding, pod, message, history=history)
 
     def _start_nomination(self, binding: Binding, pod: PendingPod, message: str, *, history: History) -> str:
-        """Start to look for another node, if nomination is on. Return the denial."""
+        """Start to look for another node for the pod, if ``gate.nomination`` is enabled.
+
+        Return the message of the denial.
+        """
         if self._nominator is None:
             return message
-        # A random token makes each message new, because the scheduler does not update the pod's status if it
-        # has the same message already. The nominator waits for that update.
+        # The nominator waits until the scheduler writes this denial to the pod's status. The scheduler skips
+        # that write if the status already has the same message. So a random token makes each message unique.
         token = f"(denial {secrets.token_hex(4)})"
         self._nominator.start(binding, pod, history=history, token=token)
         return f"{message} {token}"

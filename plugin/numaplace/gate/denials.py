@@ -15,12 +15,13 @@ from numaplace.api.turn import Verdict
 from numaplace.gate.pod import PendingPod
 
 LIMIT_SECONDS = 300.0
-"""This long after a pod's first denial, its binding is allowed and the kubelet decides."""
+"""This long after a pod's first denial, its binding is allowed and the kubelet admits or rejects it."""
 
 MAX_PODS = 10_000
-"""The most pods to track.
+"""The maximum number of denied pods that the gate remembers.
 
-Further pods are not denied. Forgetting a tracked pod to make room would restart its ``LIMIT_SECONDS``.
+At this limit, the bindings of further pods are allowed. The gate does not forget an older pod to make room,
+because that pod could then be denied for another ``LIMIT_SECONDS``.
 """
 
 FORGET_SECONDS = 600.0
@@ -31,7 +32,7 @@ _DEADLINE = re.compile(r"From \d\d:\d\d UTC")
 
 @dataclass(slots=True)
 class History:
-    """A denied pod. ``nominated`` has the time at which each node was nominated for it."""
+    """A denied pod. ``nominated`` has the time at which the gate last suggested each node for it."""
 
     first_at: float
     last_at: float
@@ -47,8 +48,9 @@ class Denials:
         self._pods: dict[str, History] = {}
 
     def may_deny(self, pod: PendingPod, verdict: str) -> bool:
-        # A pod that holds a reservation (``PendingPod.holds_reservation``) is normally not denied. It may be
-        # denied while the daemon is unavailable, because it is then meant to return to the same node.
+        # Some pods are harmed by a denial, for example because they have preempted others
+        # (``PendingPod.holds_reservation``). Such a pod is denied only while the node's daemon is
+        # unavailable, because the pod is then meant to return to the same node.
         denying = verdict == Verdict.UNAVAILABLE or (verdict == Verdict.REJECT and not pod.holds_reservation)
         if not denying or pod.scheduler not in self._schedulers:
             return False
@@ -62,7 +64,7 @@ class Denials:
         """Return the part of a denial that tells the pod's owner the deadline and a remedy.
 
         If the pod's status has a deadline from an earlier denial, that deadline is repeated, even if another
-        replica wrote it. Each different message would cause another Event.
+        replica wrote it. A new deadline would change the message, and each new message causes another Event.
         """
         left = timedelta(seconds=history.first_at + LIMIT_SECONDS - self._clock())
         earlier = _DEADLINE.search(pod.scheduling_message)

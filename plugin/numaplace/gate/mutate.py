@@ -1,15 +1,19 @@
-"""Adds the marker and the node affinity to new pods, where the API server has no MutatingAdmissionPolicy.
+"""Mutating webhooks for new pods, for clusters whose API server has no MutatingAdmissionPolicy.
+
+The *gate* is the server of these webhooks. They add two things to a pod:
+
+- The *marker* is the resource ``numaplace.io/numa``, by which numaplace influences a container's NUMA node
+  (``core.steering``).
+- Preferred node affinity terms make the scheduler favour nodes where the pod fits on one NUMA node
+  (``core.scheduling``).
 
 A patch depends only on the pod and the request's path. An AdmissionReview does not contain the labels of the
 pod's namespace. So the chart's ``gate-mutating-webhook.yaml`` has one webhook for each kind of affinity that
 a namespace can choose by label, and each webhook has its own path. For example, ``/affinity/pack/avoid`` is
-for the chart's goal ``pack``, in a namespace with the ``Choice`` ``avoid``.
+called if the chart's value ``goal`` is ``pack``, and the namespace's label selects ``Choice.AVOID``.
 
 If the API server cannot apply a patch, the pod's creation fails, even with ``failurePolicy: Ignore``. So a
 patch creates each missing parent object, and removes only entries that the review shows.
-
-The *marker* is the resource ``numaplace.io/numa``, by which numaplace influences a container's NUMA node
-(``core.steering``). The *gate* is the server of these webhooks.
 """
 
 from __future__ import annotations
@@ -72,7 +76,7 @@ def _affinity(
     """Set the pod's preferred node affinity terms.
 
     The API server calls the webhook again if the pod has changed after the first call. The terms of the first
-    call are then replaced, or removed if the pod now has a preference of its own.
+    call are then replaced, or removed if the pod now has preferred terms of its own.
     """
     earlier = _earlier_terms(pod)
     has_own_terms = len(pod.node_affinity.preferred) > len(earlier)
@@ -100,7 +104,7 @@ def _earlier_terms(pod: NewPod) -> list[int]:
 
 
 def _is_exempt(pod: NewPod) -> bool:
-    """Return whether the pod has its node already, or has preferences that the terms could outvote."""
+    """Return whether the pod has its node already, or has preferences that added terms could outweigh."""
     return bool(
         pod.spec.node_name
         or "DaemonSet" in pod.owner_kinds

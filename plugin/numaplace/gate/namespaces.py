@@ -15,7 +15,7 @@ from numaplace.adapters.apiserver.watch import Selection
 from numaplace.api.turn import WAIT_LABEL
 
 LABELLED_NAMESPACES = Selection("/api/v1/namespaces", {"labelSelector": WAIT_LABEL})
-"""The API server reports a namespace that loses the label as deleted."""
+"""Selects the namespaces with the label. If a namespace loses the label, the watch reports it as deleted."""
 
 
 class _Labels(msgspec.Struct):

@@ -1,6 +1,7 @@
-"""The AdmissionReview of a pod that is being created. Any client may have written it.
+"""Decodes the AdmissionReview of a pod that is being created, for the mutating webhooks (``gate.mutate``).
 
-The pod is not validated yet, and may have no name. Only the keys in use are decoded.
+The review is not trusted, because any client can send one. The API server has not validated the pod yet, and
+the pod may have no name. Only the keys that the webhooks read are decoded.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ from numaplace.gate.review import Uid
 class _Record(msgspec.Struct, rename="camel", frozen=True, gc=False):
     """The base class of the decoded objects.
 
-    A field whose type is this class itself records only whether the object is present.
+    The class has no fields. So a field of the plain type ``_Record`` shows only whether the JSON has that
+    object.
     """
 
 
@@ -145,7 +147,10 @@ class NewPod:
 
 
 def read_new_pod(body: bytes) -> NewPod:
-    """Return the pod; ``ValueError`` if the body is no AdmissionReview of one, or the pod is oversized."""
+    """Return the pod of an AdmissionReview.
+
+    Raises ``ValueError`` if the body is not the AdmissionReview of a pod, or if the pod is too large.
+    """
     request = decode(body, _Review).request
     spec = request.object.spec
     model = KnownPod(PodUid(""), "", "", spec).read()

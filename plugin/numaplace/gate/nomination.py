@@ -25,7 +25,7 @@ from numaplace.util.supervise import end_tasks
 
 MAX_AT_ONCE = 16
 MAX_NODES = 8
-"""The most nodes that are checked for one denial. The next denial draws another random sample."""
+"""The maximum number of nodes to check after one denial. They are chosen at random each time."""
 
 PASSED_OVER_SECONDS = 120.0
 """If the scheduler did not use a node that was nominated for a pod, the node is skipped for this long."""
@@ -54,7 +54,7 @@ class Nominator:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self, binding: Binding, pod: PendingPod, *, history: History, token: str) -> None:
-        """Nominate a node once the pod's status shows the denial with ``token``.
+        """Nominate a node once the pod's status shows the denial, which contains the unique text ``token``.
 
         Any client can send a forged review. But the denial of such a review never reaches the pod's status,
         so no node is nominated for it.
@@ -114,7 +114,10 @@ class Nominator:
         return None
 
     async def _fitting_node(self, pod: PendingPod, denied: str, history: History) -> str | None:
-        """Return a node that accepts the pod. Prefer one that is known to align it."""
+        """Return a node whose daemon predicts that the kubelet will admit the pod.
+
+        Prefer a node whose daemon can also name the NUMA nodes that the pod would get.
+        """
         daemons, fallback = self._daemons, None
         needed = pod.extended_resources & (
             daemons.by_node[denied].resources if denied in daemons.by_node else set()

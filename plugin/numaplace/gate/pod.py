@@ -1,4 +1,4 @@
-"""The fields of a pod that the gate decides on, and those that it sends to a daemon.
+"""Decodes the fields of a pod that the gate needs for its decision, or sends to the node's daemon.
 
 The *gate* is the admission webhook for pods' bindings. Tenants can make their pods very large. So only the
 keys in use are decoded, and the rest of the JSON is not kept.
@@ -31,7 +31,8 @@ _ABSENT = msgspec.Raw()
 class _Record(msgspec.Struct, rename="camel", omit_defaults=True):
     """The base class of the decoded objects.
 
-    A field whose type is this class itself records only whether the object is present.
+    The class has no fields. So a field of the plain type ``_Record`` shows only whether the JSON has that
+    object.
     """
 
 
@@ -128,7 +129,10 @@ class PendingPod:
 
 
 async def read_pod(client: ApiClient, binding: Binding) -> PendingPod | None:
-    """Return ``pending_pod`` of the stored pod, or ``None`` if it is gone. Raises ``PeerError``."""
+    """Read the binding's pod from the API server. Raises ``PeerError``.
+
+    Return ``None`` if the pod is gone, or if the API server would not bind it (``pending_pod``).
+    """
     try:
         text = await client.request("GET", binding.pod_path, limit_bytes=MAX_POD_BYTES)
     except PeerError as error:
@@ -144,7 +148,8 @@ def pending_pod(text: bytes | bytearray, binding: Binding) -> PendingPod | None:
     The result is ``None`` if the pod is not the one that the binding names, is being deleted, is already
     bound, or has scheduling gates.
 
-    Raises ``PeerError`` for malformed JSON, and for a spec beyond the limits of a daemon.
+    Raises ``PeerError`` for malformed JSON, and for a spec with more containers or resources than a daemon
+    accepts.
     """
     try:
         pod, known = decode(text, _Pod), POD.read(msgspec.Raw(text))
@@ -197,17 +202,18 @@ def _holds_reservation(pod: _Pod, scheduling_message: str) -> bool:
     """
     spec, status, labels = pod.spec, pod.status, entries_of(pod.metadata.labels)
     # A nominated node usually means that the pod has preempted others. But the scheduler also nominates a
-    # node while it binds a pod's volumes. The two differ in the scheduling message: a pod that has preempted
-    # others was unschedulable before, so it has such a message.
+    # node while it binds a pod's volumes. The message of the PodScheduled condition tells the two cases
+    # apart. A pod that has preempted others was unschedulable before, so its message is not empty.
     binds_volumes = not scheduling_message and any(one.persistent_volume_claim for one in spec.volumes)
     preempted = status.nominated_node_name and not binds_volumes and DENIAL_PREFIX not in scheduling_message
-    # Only the groups of the default scheduler count. The pods of another scheduler are denied only if the
-    # administrator has opted in, and that choice also covers their groups.
+    # Only the pod groups of the default scheduler count. The pods of another scheduler are denied only if the
+    # administrator has opted in, and the administrator then also accepts that a denial may split their
+    # groups.
     grouped = spec.scheduler_name == DEFAULT_SCHEDULER and (
         spec.scheduling_group or spec.workload_ref or any(map(labels.get, _COSCHEDULING_LABELS))
     )
     # Resource claims and ephemeral volumes are deleted with the pod. So if the kubelet rejects the pod, its
     # replacement can go to another node. A PersistentVolumeClaim would tie the replacement to the node too,
-    # so it does not count.
+    # so a rejection is no better than a denial for such a pod.
     claims = spec.resource_claims or status.extended_resource_claim_status
     return bool(preempted or grouped or claims or any(one.ephemeral for one in spec.volumes))

@@ -1,4 +1,4 @@
-"""Decodes the AdmissionReview requests for bindings, and encodes the responses of all the gate's webhooks.
+"""Decodes the AdmissionReview requests for bindings, and encodes the responses of numaplace's webhooks.
 
 A request is not trusted, because any client may have written it.
 """
@@ -14,7 +14,7 @@ import msgspec
 from numaplace.adapters.apiserver.decode import decode
 
 DENIED_STATUS = 409
-"""The status of a denial. The scheduler's client would retry 429, 500 and 503 at once."""
+"""The HTTP status of a denial. With 429, 500 or 503, the scheduler's client would retry at once."""
 
 _Name = Annotated[str, msgspec.Meta(pattern=r"\A[a-z0-9][-a-z0-9.]*\Z", max_length=253)]
 Uid = Annotated[str, msgspec.Meta(max_length=128)]
@@ -66,7 +66,7 @@ class Binding:
 
 
 def read_review(body: bytes) -> Binding:
-    """Return the binding; ``ValueError`` if the body is not an AdmissionReview of one."""
+    """Return the binding. Raises ``ValueError`` if the body is not the AdmissionReview of a binding."""
     request = decode(body, _Review).request
     pod, node = request.object.metadata, request.object.target.name
     return Binding(request.uid, request.namespace, pod.name, pod.uid, node, request.dry_run)

@@ -1,7 +1,7 @@
 """The gate's two HTTP servers. One serves the webhooks over TLS, and the other metrics and health.
 
-Before the gate allows a binding, it requests a *turn* from the node's daemon, which then prepares the node
-for that pod's admission (``gate.decide``).
+The *gate* is the admission webhook for pods' bindings. Before it allows a binding, it requests a *turn* from
+the node's daemon, which then prepares the node for that pod's admission (``gate.decide``).
 """
 
 from __future__ import annotations
@@ -28,11 +28,18 @@ from numaplace.util.listener import Limits, Listener
 
 WEBHOOK_PATH = "/validate"
 MAX_REVIEW_BYTES = 512 * 1024
-"""Volcano copies a pod's annotations, which may have 256 KiB, into its Binding."""
+"""The size limit of a review.
+
+The Volcano scheduler copies the annotations of a pod, which may have 256 KiB, into its Binding.
+"""
 
 SMALL_REVIEW_BYTES, LARGE_REVIEWS_AT_ONCE = 64 * 1024, 8
 MAX_CONNECTIONS, MAX_IN_REVIEW = 128, 192
-"""The API server uses one connection for each binding in flight. With TLS, each takes up to 0.4 MiB."""
+"""The limits on ordinary connections, and on further connections whose review is in progress.
+
+The API server uses one connection for each binding in flight. With TLS, each connection takes up to 0.4 MiB
+of memory.
+"""
 
 TAKEN_AT_ONCE = 16
 GRACE_SECONDS = 2.0
@@ -43,10 +50,10 @@ after it has connected. If the connection is closed meanwhile, the binding is al
 """
 
 HANDSHAKE_SECONDS = 10.0
-"""The API server's own limit for a TLS handshake.
+"""The timeout of a TLS handshake, which is the same as the API server's own timeout.
 
-The API server completes a handshake even after the review that caused it has ended, and uses the connection
-for a later review.
+A shorter timeout would waste connections. The API server completes a handshake even after the review that
+caused it has ended, and uses the connection for a later review.
 """
 
 READ_SECONDS = 3.0
@@ -56,8 +63,9 @@ MARGIN_SECONDS = 0.4
 MAX_SETUP_SECONDS = 0.8
 """The most time that is subtracted from a review's timeout for the setup of its connection.
 
-The API server's timeout includes that setup, with the TLS handshake. If more time passes between the accept
-and the first request, the connection was merely idle.
+The API server's timeout includes that setup, with the TLS handshake. The gate measures the setup from
+accepting the connection until its first request. If that takes longer than this limit, the gate assumes that
+the connection was idle for the remaining time.
 """
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
@@ -82,7 +90,7 @@ class _Connection(web.RequestHandler):
         self._accepted_at: float | None = loop.time()
 
     def setup_seconds(self, now: float) -> float:
-        """Return the time that the client spent on connecting for this request: 0 after the first."""
+        """Return how long the client took to connect. Only a connection's first request counts this time."""
         accepted_at, self._accepted_at = self._accepted_at, None
         return 0.0 if accepted_at is None else min(now - accepted_at, MAX_SETUP_SECONDS)
 
@@ -102,7 +110,11 @@ def serve(
     most: int,
     tls: Callable[[], ssl.SSLContext | None] | None = None,
 ) -> Listener:
-    """Serve at most ``most`` connections at a time. ``tls`` returns the context for a new one, if any."""
+    """Serve at most ``most`` connections at a time.
+
+    If ``tls`` is given, it returns the TLS context for each new connection. While it returns ``None``, new
+    connections are closed.
+    """
     # A cancelled handler closes its connection to the daemon, which ends the pod's request for a turn.
     server = web.Server(handler, handler_cancellation=True)
 
@@ -171,7 +183,10 @@ def webhook(
 
 
 def pages(metrics: GateMetrics, unready: Callable[[], str]) -> Handler:
-    """Return the handler of metrics and health. ``unready`` returns the reason, or an empty string."""
+    """Return the handler of the metrics and health endpoints.
+
+    ``unready`` returns why the gate is not ready, or an empty string if it is ready.
+    """
 
     async def handle(request: web.BaseRequest) -> web.StreamResponse:
         if request.path == "/metrics":

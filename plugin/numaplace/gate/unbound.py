@@ -1,19 +1,20 @@
-"""A watch of the unbound pods, which spares most bindings a read of their pod.
+"""A watch of the unbound pods, so that the webhook for bindings seldom has to read a pod.
 
 A Binding only names its pod. Reading the pod delays the binding by one request to the API server, which is
 slowest just when many pods start. The watch replaces that request for two kinds of pods:
 
 - An *ordinary* pod can get no devices, exclusive CPUs or pinned memory. Most pods of a cluster are ordinary.
   Neither a pod's QoS class nor its extended resources can change, so it is enough to remember its UID.
-- For any other pod, a *copy* of its JSON is kept for one review.
+- For any other pod, a *copy* of its JSON is kept until the next admission review of its binding.
 
-A watch can lag by any time. That rarely matters for announcing the pod to its daemon, since a pending pod's
-resources seldom change. But a copy may not show that the pod has since preempted others, and such a pod must
-not be denied. So a denial relies on a copy only if the pod is *new*, which means that it was created within
-``NEW_SECONDS``. A copy cannot be older than its pod, so such a copy is recent.
+A watch can lag by any amount of time. That rarely matters when the webhook only announces the pod to its
+node's daemon, since a pending pod's resources seldom change. But a copy may not show that the pod has since
+preempted others, and the binding of such a pod must not be denied. So a denial relies on a copy only if the
+pod is *new*, which means that it was created within ``NEW_SECONDS``. A copy cannot be older than its pod, so
+such a copy is recent.
 
-A pod is still read if it has no copy: the watch has not shown it, or it is too large, or too many pods are
-pending.
+A pod is still read if it has no copy: the watch has not shown the pod, or the pod is too large, or too many
+pods are pending.
 """
 
 from __future__ import annotations
@@ -96,7 +97,7 @@ def _watched(text: msgspec.Raw) -> WatchedPod:
 class UnboundPods:
     """The unbound pods, kept current by a ``Watch``. This object also receives the watch's initial list.
 
-    It tells ``waiting`` which pods wait for alignment.
+    It tells ``waiting`` which pods stay pending until a node can align them (``gate.waiting``).
     """
 
     kind = Kind("pods", _watched)

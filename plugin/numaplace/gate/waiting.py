@@ -3,9 +3,9 @@
 A pod with ``WAIT_LABEL``, or in a namespace with that label, is not bound to a node on which it would be
 *split*: placed on more NUMA nodes than it needs. The node's daemon says whether that would happen.
 
-A pod waits because its bindings are denied, and the scheduler tries again within ten seconds. The deadline
-follows from the pod's creation and its label alone, so all replicas of the *gate*, the webhook that denies
-the bindings, agree on it, also after a restart.
+A pod waits because its bindings are denied, and the scheduler tries again within ten seconds. The *gate* is
+the admission webhook that denies the bindings. The end of the wait is the pod's creation time plus the
+label's value, such as ``10m``. So all replicas of the gate compute the same deadline, even after a restart.
 """
 
 from __future__ import annotations
@@ -29,15 +29,16 @@ MAX_SECONDS = 24 * 3600
 """The longest wait. If a label has a larger value, this limit is used instead."""
 
 MAX_WAITING_PODS = 32
-"""The most pods that may wait at a time.
+"""The maximum number of pods that may wait at a time.
 
 The scheduler sends at most 50 requests a second, and each waiting pod can cause about one request a second,
 for the following reason.
 
 While one pod's binding is reviewed, its resources count as taken, so the scheduler marks competing pods as
-unschedulable. The denials of those pods have built up a backoff, but being unschedulable resets the backoff
-to one second (``getBackoffTime``). Each retry of a competing pod then costs three requests: the status update
-that marks it as unschedulable, a binding, and the status update for its denial.
+unschedulable. Repeated denials normally lengthen the scheduler's backoff for a pod. But when a pod is marked
+as unschedulable, the scheduler resets its backoff to one second (``getBackoffTime``). Each retry of a
+competing pod then costs three requests: the status update that marks it as unschedulable, a binding, and the
+status update for its denial.
 """
 
 IDLE_SECONDS = 30.0
@@ -62,7 +63,12 @@ def seconds_of(value: str) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """The effect of ``WAIT_LABEL`` on one binding. ``request`` is ``None`` without that label."""
+    """The effect of ``WAIT_LABEL`` on one binding.
+
+    ``request`` tells the node's daemon about the label, and is ``None`` if there is no label.
+    ``until_seconds`` is the Unix time at which the wait ends. ``exemption`` says why the pod may not wait
+    despite the label.
+    """
 
     request: AlignmentWait | None = None
     until_seconds: int = 0
@@ -85,7 +91,11 @@ class Wait:
         )
 
     def ignored(self, alignment: str) -> IgnoredWait | None:
-        """Return why the label could not act on a pod that is allowed with this ``alignment``."""
+        """Return why a pod whose binding is allowed did not wait, although it has the label.
+
+        ``alignment`` comes from the daemon's response. Return ``None`` if the node aligns the pod now, or if
+        the label no longer asks for a wait.
+        """
         if self.holds:
             return None if alignment == Alignment.NOW else IgnoredWait.NODE
         return None if alignment == Alignment.NOW else self.exemption
@@ -137,7 +147,7 @@ class Waiting:
         return Wait(AlignmentWait(hold=True), until_seconds)
 
     def _comes_from_queue(self, pod: PendingPod) -> bool:
-        """Return whether the scheduler has kept the pod pending until now, rather than the gate.
+        """Return whether the pod has been pending because of the scheduler, and not because of the gate.
 
         A pod that the gate holds back is also unschedulable for a moment, while the resources are reserved
         for a competing pod's binding. So if the pod was denied recently, it is the gate that has kept it
@@ -164,7 +174,7 @@ class Waiting:
         return pod.uid in pods or WAITS in pod.scheduling_message or len(pods) < MAX_WAITING_PODS
 
     def record(self, uid: str) -> History:
-        """Note a denial by any replica."""
+        """Record that this replica, or another replica, has denied the pod's binding."""
         now = self._clock()
         history = self._pods.get(uid) or History(now, now)
         history.last_at = now

@@ -17,7 +17,10 @@ _BUCKETS_SECONDS = (0.001, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 3.0)
 
 
 class BindingResult(StrEnum):
-    """The outcome of a binding. All but ``denied`` are allowed."""
+    """The outcome of a binding's review. The gate allows the binding in every case except ``denied``.
+
+    ``steered`` means that the daemon influences which NUMA nodes the kubelet chooses (``core.steering``).
+    """
 
     STEERED = "steered"
     UNSTEERED = "unsteered"
@@ -38,7 +41,7 @@ class NominationResult(StrEnum):
 
 
 class IgnoredWait(StrEnum):
-    """Why a pod did not wait for an aligned placement, although its label requests that."""
+    """Why a pod did not wait for an aligned placement, although its label asks to (``gate.waiting``)."""
 
     INVALID = "invalid"
     EXCLUDED = "excluded"
@@ -57,7 +60,10 @@ class Problem(StrEnum):
 
 
 class GateMetrics:
-    """Counters start at 0 for every label value, so that ``rate`` sees the first increment."""
+    """The gate's metrics.
+
+    Counters start at 0 for every label value, so that PromQL's ``rate`` sees the first increment.
+    """
 
     def __init__(self, *, version: str, denial_reasons: Iterable[str]) -> None:
         families = Families()

@@ -1,4 +1,4 @@
-"""The fixed sets of label values.
+"""The fixed sets of values that the labels of the daemon's metrics can have.
 
 The value of any other label is a resource name, a NUMA node, or a name that numaplace's code defines.
 
@@ -10,7 +10,9 @@ from __future__ import annotations
 from enum import StrEnum
 
 FALLBACK_OUTCOME = "fallback"
-"""The ``outcome`` of a decision that ended in a fallback response. The other values are ``PlacementOutcome``.
+"""The label ``outcome`` of a GetPreferredAllocation response that was sent without a decision.
+
+The label's other values are the members of ``PlacementOutcome``.
 """
 
 
@@ -28,7 +30,7 @@ class FallbackReason(StrEnum):
     INVALID_REQUEST = "invalid-request"
     """The kubelet's request was invalid."""
     INVALID_ANSWER = "invalid-answer"
-    """A bug in numaplace: the chosen devices failed the check of their number, ids and must-include list."""
+    """A bug in numaplace: the chosen devices did not match the kubelet's request."""
 
 
 class Alignment(StrEnum):
@@ -45,9 +47,12 @@ class VendorRegistrationResult(StrEnum):
 
     ACCEPTED = "accepted"
     PARKED = "parked"
-    """It is acknowledged but not used: another plugin serves the resource, or the resource is not allowed."""
+    """The registration is acknowledged but not used.
+
+    Another plugin serves the resource, or numaplace's configuration does not accept the resource.
+    """
     REFUSED = "refused"
-    """It was malformed."""
+    """The registration was malformed."""
 
 
 class Omission(StrEnum):
@@ -75,17 +80,17 @@ class ReloadResult(StrEnum):
 
 
 class HandoverState(StrEnum):
-    """The daemon's position among the daemons of its node."""
+    """Whether this daemon serves its node. During an upgrade, a node has two daemons, and only one serves."""
 
     SERVING = "serving"
     WAITING = "waiting"
     """Another daemon serves the node."""
     UNLOCKED = "unlocked"
-    """The daemon serves without holding its locks, so its next upgrade interrupts the service."""
+    """The daemon serves without the file locks for a handover, so its next upgrade interrupts the service."""
 
 
 class RejectionResult(StrEnum):
-    """What the daemon found for a pod that the kubelet rejected."""
+    """The result of the daemon's attempt to explain why the kubelet has rejected a pod."""
 
     EXPLAINED = "explained"
     CHANGED = "changed"
@@ -108,7 +113,7 @@ class TopologyWrite(StrEnum):
 
 
 class SteeringFailure(StrEnum):
-    """Why steering failed, and published all devices with their true topology."""
+    """Why steering failed. After a failure, the daemon publishes all devices with their true topology."""
 
     DEADLINE = "deadline"
     """An Allocate call missed its deadline."""
@@ -126,7 +131,7 @@ class SteeredEffect(StrEnum):
     """The effect of steering on the devices of one Allocate call."""
 
     CHANGED = "changed"
-    """They are on other NUMA nodes than the kubelet alone would have chosen."""
+    """The devices are on other NUMA nodes than the kubelet alone would have chosen."""
     SAME = "same"
 
 
@@ -139,8 +144,8 @@ API_CODES = frozenset(
 )  # fmt: skip
 """The values of the label ``code`` for requests to the API server.
 
-They are its HTTP statuses, and numaplace's own codes for a missing or unreadable response and for missing
-credentials.
+The numbers are HTTP statuses. The other values are numaplace's own codes: for success, for a missing or
+unreadable response, and for missing credentials.
 """
 METHODS = frozenset({"List", "Get", "GetAllocatableResources", "ListPods"})
 CODES = frozenset(
@@ -157,7 +162,12 @@ Any other code counts as ``OTHER``, so that the label's values are bounded.
 
 
 class TurnOutcome(StrEnum):
-    """The result of the binding gate's ``POST /turn``: an ``api.turn.Verdict``, or why there is none."""
+    """The result of the binding gate's ``POST /turn``.
+
+    Most values are the daemon's verdict on the pod (``api.turn.Verdict``). ``steered`` means that the pod is
+    allowed and steered. ``checked`` is a request for a verdict without a turn. ``dropped`` means that the
+    gate closed the connection. ``invalid`` and ``forbidden`` are requests that the daemon has rejected.
+    """
 
     STEERED = "steered"
     ALLOW = "allow"

@@ -1,7 +1,7 @@
 """Metrics that are read from the newest snapshot of the node's allocations when they are scraped.
 
-Passing them a new snapshot is one assignment, so they add no time to an admission. The series of a resource
-disappear as soon as a snapshot no longer has that resource.
+The daemon only stores a reference to each new snapshot, so these metrics add no time to an admission. The
+series of a resource disappear as soon as a snapshot no longer has that resource.
 """
 
 from __future__ import annotations
@@ -24,10 +24,12 @@ _PER_NODE = (
 
 
 class SnapshotCollector(Collector):
-    """Collects from ``snapshot`` and ``cluster_connected``; while they are ``None``, there are no samples.
+    """Computes gauges from the attributes ``snapshot`` and ``cluster_connected`` at each scrape.
 
-    A scrape runs outside the event loop's thread. That is safe, because it reads the reference to the
-    immutable snapshot only once.
+    While one of these attributes is ``None``, its gauges have no samples.
+
+    A scrape runs outside the event loop's thread. That is safe, because a snapshot is immutable, and
+    ``collect`` reads the attribute ``snapshot`` only once.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:

@@ -1,4 +1,7 @@
-"""All metrics of the daemon, in a private registry. Reference: ``docs/metrics.md``."""
+"""All metrics of the daemon, in a private registry.
+
+``docs/metrics.md`` describes each metric, and links to the terms in its help text.
+"""
 
 from __future__ import annotations
 
@@ -201,7 +204,10 @@ class Metrics:
         duration_seconds: float,
         degraded: FallbackReason | None = None,
     ) -> None:
-        """Count a decision. ``degraded`` is the reason if it was made with incomplete knowledge."""
+        """Count a decision, which is a choice of devices in response to GetPreferredAllocation.
+
+        If the daemon decided without the current allocation state, ``degraded`` says why.
+        """
         if degraded is not None:
             self._fallbacks.at(resource, degraded).inc()
         self._decisions.at(resource, strategy, outcome).inc()
@@ -219,7 +225,10 @@ class Metrics:
         self._variables_omitted.at(reason).inc()
 
     def set_paired(self, counts: Mapping[Level, int]) -> None:
-        """Set the number of containers at each PCIe level, judged by their farthest pair of GPU and NIC."""
+        """Set the number of containers by the distance between their GPUs and NICs on the PCI bus.
+
+        A container counts at the ``Level`` of its pair of GPU and NIC that is farthest apart.
+        """
         by_label = Counter[str]()
         for level, count in counts.items():
             by_label[level.label] += count
@@ -230,7 +239,10 @@ class Metrics:
         self._vendor_choices.at(resource, result).inc()
 
     def vendor_registered(self, resource: ResourceName | None, result: VendorRegistrationResult) -> None:
-        """Count a registration. ``resource`` is ``None`` if it is not one of numaplace's resources."""
+        """Count a vendor plugin's registration with numaplace.
+
+        ``resource`` is ``None`` if the registration was not accepted, and the label is then ``OTHER``.
+        """
         self._vendor_registrations.at(OTHER if resource is None else resource, result).inc()
 
     def set_vendor_connected(self, resource: ResourceName, *, connected: bool) -> None:
@@ -313,7 +325,10 @@ class Metrics:
         self._served_elsewhere.at(resource).set(int(elsewhere))
 
     def podresources_call(self, method: str, code: str) -> None:
-        """Count a call (a ``CallObserver``); unknown methods and codes count as ``OTHER``."""
+        """Count a call to the kubelet's PodResources or Pods API.
+
+        Unknown methods and codes count as ``OTHER``. This method can be passed as a ``CallObserver``.
+        """
         self._podresources.at(method if method in METHODS else OTHER, code if code in CODES else OTHER).inc()
 
     def restarted(self, task: str) -> None:
@@ -348,7 +363,7 @@ class Metrics:
         self._label_writes.at("failed" if failed else "written").inc()
 
     def set_cluster_watch(self, *, connected: bool | None) -> None:
-        """Set whether this node's pods are watched now; ``None``: the API server is not used."""
+        """Set whether this node's pods are watched now. ``None`` means that the API server is not used."""
         self._live.cluster_connected = connected
 
     def set_handover(self, state: HandoverState) -> None:
@@ -358,8 +373,8 @@ class Metrics:
     def follow_watchdog(self, last_kill_seconds: Callable[[], float]) -> None:
         """Set the function that returns the time of the watchdog's last kill.
 
-        It is called at each scrape, and not only at the start. During an upgrade the node has two daemons,
-        and the other one may be killed after this one has started.
+        The function is called at each scrape, and not only at the start. During an upgrade the node has two
+        daemons, and the other one may be killed after this one has started.
         """
         self._watchdog_kill.set_function(last_kill_seconds)
 

@@ -1,12 +1,13 @@
 """``python -m numaplace.daemon.watchdog.recover DIRECTORY``: checks a killed daemon's plugins once.
 
-The daemon has left a record for each device plugin that it was *attached* to, that is, whose resource it had
-registered as a newer endpoint. Usually nothing has to be done. But if the plugin has just exited or
-restarted, a kubelet before 1.37 has the wrong devices (``core.attaching``). The next daemon would repair
-that, but the restart of its container can take minutes.
+The daemon *attaches* to a vendor's device plugin by registering the same resource with the kubelet, which
+then calls the daemon instead of the plugin. The killed daemon has left a record in a file for each such
+plugin. Usually nothing has to be done. But if the plugin has just exited or restarted, a kubelet before 1.37
+has an outdated list of that plugin's devices (``core.attaching``). The next daemon would correct the list,
+but the restart of its container can take minutes.
 
-The watchdog runs this in a new process, so that it does not keep gRPC in its own memory. The module imports
-nothing of the daemon, and reads no configuration.
+The watchdog (``daemon.watchdog``) runs this module in a new process, so that the watchdog itself need not
+load gRPC. This module imports none of the daemon's code, and reads no configuration.
 """
 
 from __future__ import annotations

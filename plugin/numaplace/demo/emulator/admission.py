@@ -1,4 +1,4 @@
-"""One pod's admission: containers in order, for each its devices, then its CPUs, then its memory.
+"""Admits one pod. Each container in turn gets its devices, then its CPUs, and then its memory.
 
 Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/topologymanager/scope.go`` (``admitPolicyNone`` and
 ``allocateAlignedResources``) and the calls in ``devicemanager/manager.go``
@@ -29,7 +29,10 @@ from numaplace.demo.emulator.values import AdmissionResult, Call, ContainerSpec,
 from numaplace.util.errors import AllocationError, PeerError
 
 Affinity = int | None | Mapping[str, int | None]
-"""The Topology Manager's mask: one for all containers, one for each container by name, or ``None``."""
+"""A bit mask of NUMA nodes, as the Topology Manager would choose it.
+
+The value is a single mask for all containers, a mask for each container name, or ``None`` for no affinity.
+"""
 
 _NO_RESPONSE = "NO_CONTAINER_RESPONSE"
 
@@ -89,7 +92,10 @@ class Admitter:
     def _in_order(
         self, spec: ContainerSpec, resource_order: Sequence[ResourceName] | None
     ) -> tuple[tuple[ResourceName, int], ...]:
-        """Return the limits in the order of allocation: random as in a Go map, unless the caller fixes it."""
+        """Return the container's device limits in the order in which the resources are allocated.
+
+        Without ``resource_order``, the order is random, because the kubelet iterates over a Go map.
+        """
         if resource_order is None:
             return tuple(self._order.walk(spec.devices.items()))
         known = [one for one in resource_order if one in spec.devices]
@@ -105,7 +111,8 @@ class Admitter:
                 except PeerError as failure:
                     if failure.code == _NO_RESPONSE:
                         # The kubelet leaves the devices marked as in use in this case. So close the generator
-                        # instead of throwing the error into it, which would make it free them.
+                        # instead of throwing the error into it, because the generator frees the devices when
+                        # it gets an error.
                         steps.close()
                         raise
                     step = steps.throw(failure)

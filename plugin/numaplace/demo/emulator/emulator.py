@@ -1,9 +1,9 @@
 """An emulated kubelet that serves real gRPC on real sockets, under a directory of the caller's choice.
 
 ``device-plugins/kubelet.sock`` serves Registration, ``pod-resources/kubelet.sock`` serves PodResources, and
-``pods-api/pods-api.sock`` serves the Pods API. The device plugin client and the device manager follow the
-kubelet's. If the node has a Topology Manager policy, the policy decides each container's NUMA affinity.
-Otherwise the caller may pass a bit mask of NUMA nodes with the pod.
+``pods-api/pods-api.sock`` serves the Pods API. The device plugin client and the device manager behave like
+those of a real kubelet. If the node has a Topology Manager policy, the policy decides each container's NUMA
+affinity. Otherwise the caller may pass a bit mask of NUMA nodes with the pod.
 
 Everything runs on one event loop, with one admission at a time, as in a kubelet. ``start`` creates a task
 that owns the plugins' streams. ``stop`` waits for the admission in progress, and then ends that task.
@@ -58,8 +58,9 @@ class KubeletEmulator:
     - ``ask_plugins=False`` makes the kubelet choose alone, as if no plugin offered GetPreferredAllocation.
     - ``pods_api=False`` turns the Pods API off.
 
-    The attributes ``faults`` and ``on_publish``, which is called after each device list, may be replaced at
-    any time. ``api_calls`` counts the calls to PodResources and to the Pods API.
+    The function ``on_publish`` is called after each device list that a plugin sends. The attributes
+    ``on_publish`` and ``faults`` may be replaced at any time. ``api_calls`` counts the calls to PodResources
+    and to the Pods API.
     """
 
     def __init__(
@@ -197,10 +198,10 @@ class KubeletEmulator:
         *,
         resource_order: Sequence[ResourceName] | None = None,
     ) -> AdmissionResult:
-        """Admit a pod: it is listed at once, and stays active unless the admission fails.
+        """Admit a pod. PodResources lists the pod from the start of its admission, until it fails or ends.
 
-        ``affinity`` is the Topology Manager's mask for every container, or by container name.
-        ``resource_order`` fixes the order of a container's resources (otherwise random).
+        ``affinity`` is a bit mask of NUMA nodes for all containers, or a mapping from container names to
+        masks. ``resource_order`` fixes the order of a container's resources (otherwise random).
         """
         async with self._admissions:
             if self._plugins is None:
@@ -288,9 +289,10 @@ class KubeletEmulator:
     async def wait_registered(
         self, resource: ResourceName, *, count: int | None = None, timeout_seconds: float = 10.0
     ) -> None:
-        """Wait until a connected plugin has ``count`` healthy devices, or any if it is ``None``.
+        """Wait until a connected plugin has exactly ``count`` healthy devices.
 
-        Raises ``TimeoutError`` if that does not happen in time.
+        If ``count`` is ``None``, one healthy device is enough. Raises ``TimeoutError`` if the devices do not
+        appear in time.
         """
 
         def ready() -> bool:

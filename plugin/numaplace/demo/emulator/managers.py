@@ -1,4 +1,4 @@
-"""The emulator's Topology Manager, CPU manager and memory manager: those of ``numaplace.core.managers``.
+"""The emulator's Topology Manager, CPU manager and memory manager, built from ``numaplace.core.managers``.
 
 If any container of a pod requests CPUs or memory, the emulator treats the pod as Guaranteed.
 """
@@ -65,7 +65,7 @@ class ResourceManagers:
                 self._memory.remove(uid, container.name)
 
     def allocate(self, pod: PodUid, name: str) -> None:
-        """Allocate a container's CPUs and memory with the last decided affinity.
+        """Allocate a container's CPUs and memory with the affinity from the last call of ``decide``.
 
         Raises ``AllocationError``.
         """
@@ -77,7 +77,10 @@ class ResourceManagers:
     def decide(
         self, uid: PodUid, spec: PodSpec, container: str, *, devices: DeviceManager, given: int | None
     ) -> tuple[bool, int | None]:
-        """Return whether the container is admitted, and its mask. Without a policy, the mask is ``given``."""
+        """Return whether the container is admitted, and the bit mask of its NUMA nodes.
+
+        If the node has no Topology Manager policy, the container is admitted with the mask ``given``.
+        """
         pod = self._pods[uid] = _pod_of(uid, spec)
         policy = self._node.topology_policy or PolicyName.NONE
         if policy == PolicyName.NONE:

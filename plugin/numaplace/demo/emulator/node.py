@@ -71,7 +71,7 @@ class Node:
 
     @property
     def records(self) -> Collection[PodRecord]:
-        """All pods that are known, ended ones too."""
+        """All pods that the kubelet knows, including those that have ended."""
         return self._pods.values()
 
     def release_inactive(self) -> None:
@@ -126,7 +126,7 @@ class Node:
     def _allocatable_devices(self) -> Iterator[podresources_pb2.ContainerDevices]:
         for resource in self.devices.resources:
             for device in (self.devices.published(resource) or {}).values():
-                # The kubelet leaves out a device with a topology that names no node.
+                # The kubelet leaves out a device with a topology that names no NUMA node.
                 if device.healthy and device.id not in self._without_nodes.get(resource, ()):
                     yield from _device_entries(resource, device.id, device.nodes)
 

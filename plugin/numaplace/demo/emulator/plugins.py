@@ -56,7 +56,7 @@ def remove_sockets(directory: Path) -> None:
 
 @dataclass(eq=False, slots=True)
 class PluginClient:
-    """A dialled plugin."""
+    """The kubelet's connection to one device plugin."""
 
     resource: ResourceName
     socket_path: str
@@ -66,14 +66,17 @@ class PluginClient:
 
     @property
     def stub(self) -> DevicePluginAsyncStub:
-        """The plugin's methods; ``PeerError`` once it is gone."""
+        """The gRPC stub for calls to the plugin. Raises ``PeerError`` once the plugin is gone."""
         if self.stopped:
             raise PeerError(f"the plugin of {self.resource} is gone", code="STOPPED")
         return DevicePluginStub(self.channel)
 
 
 class PluginServer(RegistrationServicer):
-    """The Registration service and its clients of the plugins. Each start of the kubelet has a new one."""
+    """Serves Registration, and connects to each plugin that registers.
+
+    Each start of the kubelet creates a new ``PluginServer``.
+    """
 
     def __init__(
         self,
@@ -156,7 +159,8 @@ class PluginServer(RegistrationServicer):
             self._current[resource] = client
             await self._dial(client)
         except (PeerError, InputError) as error:
-            # The kubelet drops all its clients of that path, including one that still serves.
+            # After a failed registration, the kubelet drops all its clients for that socket path, even a
+            # client whose plugin is still connected.
             self._drop_clients(resource, socket_path)
             self._current.pop(resource, None)
             return str(error)
@@ -202,9 +206,9 @@ class PluginServer(RegistrationServicer):
                 if being_cancelled():
                     raise
             if self._falls_back() and client not in self._clients:
-                # A rejected registration at the same socket has dropped this client. The kubelet then misses
-                # the end of its stream, keeps its devices healthy and the connection open, and rejects that
-                # socket until it restarts.
+                # A rejected registration at the same socket has dropped this client. The kubelet then does
+                # not notice that the client's stream has ended. It keeps the plugin's devices healthy and the
+                # connection open. Until the kubelet restarts, it rejects every registration of that socket.
                 await asyncio.Event().wait()
             self._drop_clients(client.resource, client.socket_path)
             if self._falls_back():

@@ -1,4 +1,4 @@
-"""The emulator's PodResources service. ``Faults`` can delay its responses, fail them or limit their rate."""
+"""The emulator's PodResources service. With ``Faults``, calls can be delayed, failed or rate-limited."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class PodResourcesService(PodResourcesListerServicer):
         request: pb.GetPodResourcesRequest,
         context: _Context,
     ) -> pb.GetPodResourcesResponse:
-        """Return one active pod. As in the kubelet, the status is UNKNOWN if there is none of that name."""
+        """Return one active pod. As in the kubelet, an unknown pod gives the gRPC status UNKNOWN."""
         await self._misbehave("Get", context)
         reply = self._node.get_reply((request.pod_namespace, request.pod_name))
         if reply is None:

@@ -20,7 +20,9 @@ KubeletMethod = Literal["List", "Get", "GetAllocatableResources", "ListPods"]
 
 @dataclass(frozen=True, slots=True)
 class EmulatedNode:
-    """The machine. Amounts are by NUMA node id; ``reserved_cpus`` are not allocatable.
+    """The emulated machine, and the settings of its kubelet.
+
+    The amounts of memory and hugepages are keyed by NUMA node id. ``reserved_cpus`` are not allocatable.
 
     ``memory_bytes`` includes the hugepages, as a NUMA node's ``MemTotal`` does.
 
@@ -43,7 +45,7 @@ class EmulatedNode:
 
 @dataclass(frozen=True, slots=True)
 class ContainerSpec:
-    """One container. ``cpus`` are exclusive CPUs.
+    """One container. ``cpus`` is the number of exclusive CPUs that it requests.
 
     An init container with the ``restart_policy`` "Always" is a sidecar.
     """
@@ -60,7 +62,8 @@ class ContainerSpec:
 class PodSpec:
     """One pod. Init containers, sidecars among them, are admitted before the containers.
 
-    ``uid`` is the pod's UID at an API server, if there is one. If it is empty, the emulator generates a UID.
+    Set ``uid`` if the pod also exists at an API server, and so has a UID already. If ``uid`` is empty, the
+    emulator generates a UID.
     """
 
     namespace: str
@@ -116,8 +119,8 @@ class Faults:
 class Limits:
     """How long the emulator waits for a plugin's socket at Register, and for the response to a call.
 
-    A real kubelet also waits 10 s for the socket. It waits for responses without a limit, but the emulator
-    has one, so that a test cannot hang.
+    A real kubelet also waits 10 s for the socket. It has no timeout for responses. The emulator does have a
+    timeout, so that a test cannot hang.
     """
 
     dial_seconds: float = 10.0
@@ -156,11 +159,12 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class AdmissionResult:
-    """The outcome of one pod's admission. ``uid`` is the pod's.
+    """The outcome of one pod's admission. ``uid`` is the pod's UID.
 
     ``containers`` holds the sorted device ids by container and resource. ``edits`` holds the Allocate
-    responses in the same way. Init containers are included. ``reason`` and ``message`` are empty if the pod
-    was admitted. For a rejected pod, the result shows what its containers had received before the rejection.
+    responses, also by container and resource. Init containers are included. ``reason`` and ``message`` are
+    empty if the pod was admitted. For a rejected pod, the result shows what its containers had received
+    before the rejection.
     """
 
     admitted: bool

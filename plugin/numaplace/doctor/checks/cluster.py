@@ -1,4 +1,4 @@
-"""Checks the daemon's access to the API server. It reads the daemon's reports, and calls no API server.
+"""Checks the daemon's access to the API server. doctor only reads the daemon's reports about that access.
 
 Placement works without the API server, so no finding here has the level ``problem``.
 """
@@ -27,7 +27,10 @@ _SEE_LOG = "see the API server's response in the daemon's log"
 
 
 def cluster(facts: Facts) -> Iterator[Finding]:
-    """Yield findings on the daemon's reads and writes; nothing if the daemon cannot be reached."""
+    """Yield findings on the daemon's reads and writes at the API server.
+
+    If the daemon should use the API server but does not respond to doctor, there are no findings.
+    """
     mode, seen = facts.config.cluster.enabled, facts.daemon
     if mode is ClusterMode.OFF:
         yield Finding.ok("api-server-not-used", "the API server is not used", "cluster.enabled is false")

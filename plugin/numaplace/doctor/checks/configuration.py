@@ -1,4 +1,4 @@
-"""Whether numaplace has resources to serve."""
+"""Checks the configuration: whether it has resources to serve, and whether its strategy has any effect."""
 
 from __future__ import annotations
 
@@ -48,9 +48,10 @@ def configuration(facts: Facts) -> Iterator[Finding]:
 def _idle_strategy(facts: Facts) -> Iterator[Finding]:
     """Yield a problem if the node has devices, and the strategy chooses none of them.
 
-    That happens if the chart's ``goal`` is the only setting, and the kubelet is too old for numaplace to take
-    over the calls to the vendors' plugins (``core.attaching``). Under a Topology Manager policy other than
-    ``none``, the check ``steering`` says whether the strategy can act.
+    For example, the user has set only the Helm chart's value ``goal``. numaplace then has to take over the
+    kubelet's calls to the vendors' device plugins (``core.attaching``), but the kubelet may be too old for
+    that. Under a Topology Manager policy other than ``none``, the check ``steering`` says whether the
+    strategy can act.
     """
     config, relay = facts.config, facts.daemon.relay if facts.daemon else None
     if relay is None or facts.policy != PolicyName.NONE or config.strategies <= {Strategy.NONE}:

@@ -1,7 +1,8 @@
 """Checks the kubelet's exclusive CPUs under the Topology Manager policy ``none``.
 
-The CPUs may be on another NUMA node than the devices, and they may make ``least-allocated`` spread the
-devices less evenly. ``docs/internals/results.md``, "VF pods", has measurements.
+Under that policy, a container's CPUs may be on another NUMA node than its devices. Also, the kubelet takes
+CPUs from the lowest NUMA nodes first, so the strategy ``least-allocated`` may spread the devices less evenly.
+``docs/internals/results.md``, "VF pods", has measurements.
 """
 
 from __future__ import annotations

@@ -17,8 +17,9 @@ FILES_SHARE = 0.8
 LEAST_STARVED, STARVED_SHARE = 3, 0.05
 """The thresholds of the warning about decisions that waited too long for a CPU.
 
-doctor warns if both the number of such decisions and their share of all decisions reach these values. Fewer
-of them may come from a short pause of the machine.
+A *decision* is the daemon's choice of devices for one container. doctor warns if at least ``LEAST_STARVED``
+decisions waited too long, and they are at least ``STARVED_SHARE`` of all decisions. A short pause of the
+machine can delay a few decisions, and should cause no warning.
 """
 
 

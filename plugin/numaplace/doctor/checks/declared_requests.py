@@ -1,6 +1,8 @@
-"""Finds entries of ``steering.requests`` that exceed this node. Steering still takes them into account.
+"""Finds entries of the setting ``steering.requests`` that are too large for this node.
 
-That setting lists the container requests for which steering plans (``core.steering.guess``).
+*Steering* influences which NUMA nodes the kubelet chooses (``core.steering``). The setting lists the
+container requests that steering should expect. Steering plans for every entry, even for a request that can
+never fit, and such an entry may keep steering off.
 """
 
 from __future__ import annotations

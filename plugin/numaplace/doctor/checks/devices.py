@@ -62,9 +62,9 @@ _ADVICE = (
     ),
     (r"rdma: it has no RDMA device", "load the RDMA driver (irdma, mlx5_ib), or remove rdma: true"),
 )
-"""The reasons for excluding a device that suggest a fault, each with its remedy.
+"""Pairs of a pattern and a remedy. A pattern matches the reason why the scan has excluded a device.
 
-Any other reason means that the selectors exclude the device on purpose.
+These reasons suggest a fault. Any other reason means that the selectors exclude the device on purpose.
 """
 
 
@@ -196,9 +196,10 @@ def _shared(facts: Facts) -> Iterator[Finding]:
 
 
 def _device_info(facts: Facts) -> Iterator[Finding]:
-    """Check that the device-info files can be written.
+    """Check that the daemon can write the device-info files, from which Multus reads a VF's PCI address.
 
-    The daemon's metric is preferred, because this process may have other mounts and permissions.
+    doctor trusts the daemon's metric over its own check of the directory, because doctor may have other
+    mounts and permissions than the daemon.
     """
     samples = facts.daemon.values("numaplace_device_info_failed") if facts.daemon else ()
     if samples:
@@ -244,8 +245,8 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
         count = f"{resource}: {len(ids)} of {counted(len(every), 'device')} cannot be located on the PCI bus"
         detail = f"ids that cannot be mapped to a PCI address: {listed(ids)}"
         partners = config.closeness.partners_of(resource, kinds).keys() & resources.keys()
-        # A daemon that serves no resource only observes. It is warned too, because its estimates would lack
-        # these pairs.
+        # A daemon that serves no resource only observes. doctor warns in that case too, because the daemon's
+        # estimates would leave out these pairs of GPUs and NICs.
         if partners and (not served or served & {resource, *partners}):
             yield Finding.warning(
                 "pci-path-unknown",

@@ -1,6 +1,6 @@
-"""Checks the daemon's view of DRA devices.
+"""Checks whether the daemon can locate the devices that pods claim with Dynamic Resource Allocation (DRA).
 
-None of these faults makes a pod fail, so no finding has the level ``problem``.
+No fault that this check finds makes a pod fail, so no finding has the level ``problem``.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Checks the Node's fit labels, which tell the scheduler what still fits on one NUMA node.
 
-The labels only rank nodes, so no finding is a ``problem``.
+The scheduler uses the labels only to rank nodes, so no finding has the level ``problem``.
 """
 
 from __future__ import annotations

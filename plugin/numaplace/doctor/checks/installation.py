@@ -1,8 +1,9 @@
 """Checks the parts of an installation outside the daemon: plugins, the gate, fit labels and policies.
 
-A plugin is *redirected* if it registers with numaplace instead of the kubelet, and *stranded* if no daemon
-then relays it. The *gate* is the admission webhook for pods' bindings (``numaplace.gate``). *Fit labels* are
-Node labels that tell the scheduler what still fits on one NUMA node.
+A plugin is *redirected* if it registers with numaplace instead of the kubelet, and numaplace then *relays*
+the calls between the plugin and the kubelet. A redirected plugin is *stranded* if no daemon relays it. The
+*gate* is the admission webhook for pods' bindings (``numaplace.gate``). *Fit labels* are Node labels that
+tell the scheduler what still fits on one NUMA node.
 
 The objects come from ``kubectl numaplace doctor`` (``doctor.cluster_objects``); without that command, this
 check has no findings. A node without a daemon has no report of its own, so its faults appear in the reports
@@ -55,7 +56,11 @@ def installation(facts: Facts) -> Iterator[Finding]:
 
 
 def _unreadable(unread: list[tuple[str, str]]) -> Finding:
-    """Return the finding for objects that could not be listed. ``unread`` has pairs of (kind, purpose)."""
+    """Return the finding for objects that could not be listed.
+
+    Each entry of ``unread`` has the kind of the objects, and the subject that could not be checked without
+    them.
+    """
     return Finding.unknown(
         "objects-unreadable",
         f"not checked: {'; '.join(subject for _, subject in unread)}",
@@ -125,11 +130,11 @@ def _room_for_upgrade(objects: ClusterObjects) -> Iterator[Finding]:
 
 
 def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
-    """Judge the dry-run binding of a pod that does not exist.
+    """Check the gate by the response to a dry-run binding, which the kubectl plugin has sent.
 
-    The gate denies that binding, with its own health as the message (``gate.decide.PROBE_POD``). If the API
-    server cannot call the gate, the API server goes on with the binding, and reports that the pod is not
-    found.
+    The binding names a pod that does not exist. The gate denies the binding, and reports its own health in
+    the message (``gate.decide.PROBE_POD``). If the API server cannot call the gate, the API server goes on
+    with the binding, and reports that the pod is not found.
     """
     if not objects.webhooks:
         if objects.waits:

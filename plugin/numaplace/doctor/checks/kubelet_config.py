@@ -139,7 +139,7 @@ def _valid_policy(policy: str, scope: str, detail: str) -> Finding:
 
 
 def _unknown_keys(facts: Facts) -> Iterator[Finding]:
-    """Warn of unknown keys. The kubelet ignores them, and only says so in its log."""
+    """Warn of unknown keys in the kubelet's configuration. The kubelet only logs and ignores them."""
     for key in sorted(map(str, facts.kubelet.document.keys() - KUBELET_CONFIGURATION)):
         yield Finding.warning(
             "key-unknown",
@@ -154,7 +154,7 @@ def _unknown_keys(facts: Facts) -> Iterator[Finding]:
 def _start_failures(facts: Facts, settings: KubeletSettings, machine: HostMachine) -> Iterator[Finding]:
     """Yield a finding for each setting with which a kubelet does not start.
 
-    If a kubelet runs anyway, it was started with other settings.
+    If a kubelet runs anyway, it was started with other settings, and the finding is only a warning.
     """
     runs = facts.kubelet_socket.listening
     gates = settings.gates

@@ -1,4 +1,4 @@
-"""Whether the kubelet starts with the state files of its CPU and memory managers."""
+"""Checks whether the state files of the CPU and memory managers would keep the kubelet from starting."""
 
 from __future__ import annotations
 
@@ -11,7 +11,11 @@ from numaplace.doctor.findings import Finding, Level
 
 
 def state_files(facts: Facts, machine: HostMachine, *, accepted: bool) -> Iterator[Finding]:
-    """Yield the findings. ``accepted`` is true if the kubelet runs, apparently with this configuration."""
+    """Yield findings on the state files that conflict with the machine or the kubelet's configuration.
+
+    ``accepted`` is true if the kubelet runs, and seems to use the configuration that doctor has read. The
+    kubelet has then accepted the files, so it does not matter if doctor cannot read them.
+    """
     files, kubelet = facts.state_files, facts.kubelet
     if files is None:
         return

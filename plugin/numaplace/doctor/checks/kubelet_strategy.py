@@ -1,4 +1,8 @@
-"""Checks the kubelet's own strategy (KEP-6007, from 1.38), and names the options that match numaplace's."""
+"""Compares numaplace's placement strategy with that of the kubelet.
+
+From 1.38, the Topology Manager can follow a strategy itself (KEP-6007). The findings name the kubelet options
+that are equivalent to numaplace's strategy and weights.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ from numaplace.util.errors import OptionError
 
 
 def kubelet_strategy(facts: Facts, settings: KubeletSettings) -> Iterator[Finding]:
-    """Yield the findings; ``settings.minor`` is the kubelet's version as far as it is known."""
+    """Yield at most one finding. ``settings.minor`` is the kubelet's minor version, or 0 if it is unknown."""
     placement = placement_settings(facts.config)
     strategies = {placement.strategy, *placement.strategies.values()} - {Strategy.NONE}
     ours = placement.strategy if len(strategies) != 1 else next(iter(strategies))

@@ -1,4 +1,7 @@
-"""Checks numaplace's connection to the container runtime's NRI, through which it pins containers."""
+"""Checks numaplace's connection to the container runtime's Node Resource Interface (NRI).
+
+numaplace uses NRI to *pin* containers, that is, to set the CPUs and the memory nodes that they may use.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from numaplace.metrics.nri import Inactive
 from numaplace.util.errors import InputError
 
 DRA_CPU_DRIVER = "dra.cpu-"
-"""The start of the name of dra-driver-cpu's registration socket."""
+"""The DRA driver dra-driver-cpu registers with a socket whose name has this prefix."""
 
 MOST_NAMED = 5
 REMEDIES = {
@@ -76,7 +79,7 @@ def _degraded(status: NriStatus | None) -> Iterator[Finding]:
 
 
 def _unusable(facts: Facts, status: NriStatus | None) -> str:
-    """Return why the settings do not fit the node; empty if they do.
+    """Return why the ``nri`` settings cannot work on this node, or an empty string if they can.
 
     The reason comes from the daemon. If the daemon reports no NRI status, doctor checks the settings itself.
     """

@@ -141,10 +141,11 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
 
 
 def _unpublished(facts: Facts) -> Iterator[Finding]:
-    """Find the GPUs and NICs that a vendor's plugin lists without NUMA nodes, as HAMi's does by default."""
+    """Find the GPUs and NICs that a vendor's plugin lists without NUMA nodes, as HAMi does by default."""
     configured = {resource.name: resource for resource in facts.config.resources}
-    # The daemon may know NUMA nodes that the kubelet does not: it may read them from a file, or it may be
-    # hiding them from the kubelet just now (``core.steering``).
+    # The daemon may know the NUMA nodes of these devices although the kubelet does not. The daemon may have
+    # read them from a file. Or it may publish the devices without NUMA nodes for the moment, to influence the
+    # kubelet's choice (``core.steering``).
     samples = facts.daemon.values("numaplace_allocatable") if facts.daemon else ()
     known = {
         sample.labels.get("resource")

@@ -1,6 +1,8 @@
-"""Checks whether another plugin serves one of numaplace's resources. The kubelet uses only one of them.
+"""Checks whether another plugin serves one of numaplace's resources.
 
-The evidence, from strongest to weakest:
+The kubelet calls only one plugin for each resource.
+
+These are the signs of another plugin, from strongest to weakest:
 
 - The kubelet reports allocatable devices although no numaplace daemon serves the resource.
 - The kubelet reports devices that numaplace's own scan does not find.
@@ -46,10 +48,11 @@ def other_plugins(facts: Facts) -> Iterator[Finding]:
 
 
 def _may_attach(facts: Facts, resource: ResourceConfig) -> bool:
-    """Return whether the resource's plugin may register with the kubelet, since numaplace attaches to it.
+    """Return whether numaplace is configured to attach to the vendor's plugin of this resource.
 
-    numaplace then only forwards the kubelet's calls (``core.attaching``). The check ``relay`` reports on such
-    resources.
+    To *attach* is to register the same resource after the plugin, and to forward the kubelet's calls to the
+    plugin (``core.attaching``). Both are then meant to register, so there is no conflict. The check ``relay``
+    reports on such resources.
     """
     relay = facts.config.relay
     return relay.attach and resource.relay is not None and not accepted(relay.exclude, resource.name)

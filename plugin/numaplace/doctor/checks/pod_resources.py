@@ -1,4 +1,4 @@
-"""Whether numaplace can read the allocation state: the kubelet's PodResources API."""
+"""Checks the kubelet's PodResources API, from which numaplace reads the node's current allocations."""
 
 from __future__ import annotations
 
@@ -84,7 +84,11 @@ def _speed(facts: Facts, call: CallFact) -> Finding:
 
 
 def too_slow(facts: Facts, call: CallFact, *, summary: str, detail: str) -> Finding | None:
-    """Return a warning if the call took longer than a decision waits for it."""
+    """Return a warning if the call took longer than the daemon would wait for it.
+
+    The setting ``deadline`` limits the time for a *decision*, the choice of one container's devices. A call
+    to the kubelet may take the fraction ``LIVE_SHARE`` of that time.
+    """
     share_seconds = facts.config.deadline_seconds * LIVE_SHARE
     if call.seconds <= share_seconds:
         return None

@@ -1,4 +1,4 @@
-"""Checks whether numaplace can register: the kubelet's device-plugin directory and its socket."""
+"""Checks the kubelet's device-plugin directory and its socket, which numaplace needs in order to register."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Checks whether the scope ``container`` has put a running pod's containers on different NUMA nodes."""
+"""Checks whether the containers of a running pod are on different NUMA nodes.
+
+That can happen under the Topology Manager scope ``container``, which aligns each container separately.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,8 @@ def separated_pods(facts: Facts) -> Iterator[Finding]:
     steering = facts.daemon.steering if facts.daemon else None
     if steering is None or not steering.separated_pods or facts.config.strategies <= {Strategy.NONE}:
         return
-    # Without an aligning kubelet, the scope is that of numaplace's own placement through NRI.
+    # If the Topology Manager's policy is none, numaplace has placed the containers itself, through NRI. The
+    # advice then names numaplace's setting for the scope, and not the kubelet's setting.
     by_kubelet = facts.policy not in ("", PolicyName.NONE)
     pods = counted(len(steering.separated_pods), "running pod")
     yield Finding.warning(

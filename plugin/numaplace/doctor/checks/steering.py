@@ -1,6 +1,7 @@
-"""Checks whether steering can make the Topology Manager follow the strategy, and reports what it does now.
+"""Checks whether steering can make the Topology Manager follow the strategy, and reports its state.
 
-Steering *withholds* topology: it publishes some free devices without their NUMA nodes (``core.steering``).
+*Steering* publishes some free devices without their NUMA nodes, so that the Topology Manager chooses other
+NUMA nodes. This is called *withholding* topology (``core.steering``).
 
 The *gate* is the admission webhook that announces each pod to its node's daemon (``numaplace.gate``).
 """
@@ -52,8 +53,8 @@ _DISABLING = (Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED, "turns-unavailable
 def steering(facts: Facts) -> Iterator[Finding]:
     """Yield the findings on steering.
 
-    If the strategy needs steering, a warning about something that disables steering is raised to a
-    ``problem``.
+    Some warnings mean that steering is disabled (``_DISABLING``). If the strategy needs steering, their level
+    is raised to ``problem``.
     """
     needed = facts.config.strategies - {Strategy.NONE} and facts.policy != PolicyName.NONE
     # If the policy is unknown, a configured gate is the only sign that the operator expects steering.
@@ -92,7 +93,7 @@ def _without_reasons(seen: Steering, *reasons: Reason) -> Steering:
 
 
 def _blocked(facts: Facts) -> Finding | None:
-    """Return a problem with all missing settings, if the strategy cannot act with the present ones."""
+    """Return a ``problem`` that lists the settings that the strategy lacks, or ``None`` if it lacks none."""
     config, policy = facts.config, facts.policy
     if policy in ("", PolicyName.NONE):
         return None
@@ -286,7 +287,8 @@ def _advice(code: str, seen: Steering, config: Config) -> str:
     if code == Reason.POLICY_UNKNOWN and (more := advice(config, policy)):
         return f"{REMEDIES[Reason.POLICY_UNKNOWN].for_node}. Unless the policy is none, also {more}"
     # Under best-effort, ``advice`` does not mention steering.requests, because steering can learn requests
-    # from pods. Here steering has learned none.
+    # from pods. But on this node steering has not learned any request, so return the general remedy for
+    # unknown requests.
     if code == Reason.REQUESTS_UNKNOWN and policy == PolicyName.BEST_EFFORT:
         return REMEDIES[Reason.REQUESTS_UNKNOWN].for_node
     if code in _OF_SETTINGS and (missing := advice(config, policy)):

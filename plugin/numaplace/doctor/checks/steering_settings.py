@@ -1,7 +1,7 @@
 """The settings that a strategy still needs under an aligning Topology Manager policy.
 
 A policy is *aligning* if it is not ``none``. The kubelet then chooses the NUMA nodes, so the strategy can act
-only through steering (``core.steering``).
+only through *steering*, which influences the kubelet's choice (``core.steering``).
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from numaplace.core.topology_manager.options import PolicyName
 
 
 def obstacle(config: Config, policy: str) -> str:
-    """Return why these settings rule out steering under this aligning policy; empty if they do not."""
+    """Return why the configuration rules out steering under this aligning policy, or an empty string."""
     steering = config.steering
     if steering.mode is SteeringMode.OFF:
         return "steering.mode is off"
@@ -33,8 +33,8 @@ def obstacle(config: Config, policy: str) -> str:
 def advice(config: Config, policy: str, *, file: str = "") -> str:
     """Return the missing settings as YAML to paste; empty if there are none.
 
-    If ``policy`` is empty, the policy is unknown, and the advice suits every policy. ``file`` is the path to
-    advise for ``kubelet.configFile``, if that setting is missing.
+    If ``policy`` is empty, the policy is unknown, and the advice suits every policy. If ``file`` is not
+    empty, the advice also says to set ``kubelet.configFile`` to that path.
     """
     steering, keys, notes = config.steering, [], []
     gated = bool(config.gate.service_account)

@@ -1,4 +1,7 @@
-"""Reports containers that started without some of their ``NUMAPLACE_GPU_*`` variables."""
+"""Reports containers that started without some of their ``NUMAPLACE_GPU_*`` variables.
+
+These environment variables describe the topology of a container's GPUs (docs/variables.md).
+"""
 
 from __future__ import annotations
 
