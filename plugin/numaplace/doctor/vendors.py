@@ -81,8 +81,8 @@ def _on_all_nodes(recipe: str, facts: Facts) -> str:
         socket=f"{_MOUNT}/{OWN_DIRECTORY}/{KUBELET_SOCKET}",
     )
     return (
-        "redirect the plugin on all its nodes, but only after a daemon runs on each, or the others lose "
-        f"their devices: {change} (docs/older-clusters.md, On all nodes)"
+        "redirect the plugin on all its nodes. A node without a daemon would lose its devices, so first "
+        f"start a daemon on each node. Then make this change: {change} (docs/older-clusters.md, On all nodes)"
     )
 
 

@@ -60,7 +60,8 @@ def _published(status: PublisherStatus | None) -> Finding:
             "topology-not-published",
             "free resources are not published to schedulers, although cluster.nodeResourceTopology is true",
             "the daemon has no endpoint /node-resource-topology",
-            "it needs the API server; restart it if the setting is newer than the daemon",
+            "make sure that the daemon uses the API server. If the setting was changed after the daemon "
+            "started, restart the daemon",
         )
     if status.other_producer:
         return Finding.warning(

@@ -40,7 +40,7 @@ def _alignment_finding(config: Config) -> Finding:
         return Finding.ok(
             "devices-follow-cpus",
             "devices are placed beside the exclusive CPUs that the kubelet will assign (followCPUs), if the "
-            "daemon knows its request and the kubelet's configuration",
+            "daemon knows the pod's request and the kubelet's configuration",
             seen,
         )
     missing = "followCPUs is false" if not config.follow_cpus else "cluster.enabled is false"

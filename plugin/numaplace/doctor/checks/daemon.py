@@ -133,9 +133,10 @@ def _metric_findings(seen: DaemonFact) -> Iterator[Finding]:
             "fallbacks-used",
             "some responses were sent without a decision or without live state; all were valid",
             f"numaplace_fallbacks_total since the daemon's start: {', '.join(shown)}",
-            "docs/metrics.md explains each reason; stale and snapshot: PodResources was slow or unavailable, "
-            "deadline: the decision took too long, error and invalid-answer: please report. If PodResources "
-            "or the decision was slow, raise deadline. The warning stays until the daemon restarts",
+            "the reasons stale and snapshot mean that PodResources was slow or unavailable. The reason "
+            "deadline means that the decision took too long. To allow more time for both, raise deadline in "
+            "the configuration. The reasons error and invalid-answer are bugs: please report them. This "
+            "warning stays until the daemon restarts. See docs/metrics.md",
         )
     throttled = sum(
         one.value

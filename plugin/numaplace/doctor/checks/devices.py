@@ -53,7 +53,7 @@ _ADVICE = (
     ),
     (
         r"a PF with (\d+) VFs: it is not offered itself",
-        "a GPU with VFs is shared by them: set its sriov_numvfs to 0 to offer it whole",
+        "to offer the whole GPU instead of its VFs, set its sriov_numvfs to 0",
     ),
     (
         re.escape(NOT_REQUESTED),
@@ -162,8 +162,8 @@ def _unhealthy(facts: Facts, resource: ResourceName, fact: ScanFact) -> Iterator
     if known and missing:
         yield Finding.warning(
             "devices-not-allocatable",
-            f"{resource}: the kubelet does not count {counted(len(missing), 'device')} as allocatable that "
-            f"{'is' if len(missing) == 1 else 'are'} there",
+            f"{resource}: the host has {counted(len(missing), 'device')} that the kubelet does not count as "
+            "allocatable",
             listed(missing),
             "numaplace publishes a change when several scans agree: run doctor again in a minute; if it "
             'persists, search for "devices changed" and "device scan" in the log of the daemon',
@@ -252,8 +252,8 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
                 "pci-path-unknown",
                 f"{count}, so closeness does not pair them with {listed(sorted(partners))}",
                 detail,
-                "docs/gpudirect.md lists the ids that can be located. Those of NVIDIA GPUs need the host's "
-                "/proc/driver under host.procfs, declared devices a pciAddress. If these pairs are not "
+                "docs/gpudirect.md lists the ids that can be located. NVIDIA GPUs need the host's "
+                "/proc/driver under host.procfs. Declared devices need a pciAddress. If these pairs are not "
                 "needed, set closeness to off or to the other pairs",
             )
         elif (

@@ -13,14 +13,17 @@ from numaplace.doctor.findings import Finding
 
 _STALE = "the Node's fit labels are stale or missing, so the scheduler may misjudge this node"
 _READERS = (
-    "they change with the node's pods. Where Node labels are copied to metrics, add a labeldrop of "
+    "the labels change with the node's pods. Where Node labels are copied to metrics, add a labeldrop of "
     "'.*_numaplace_io_.*'. For MetalLB and the descheduler, see docs/production.md"
 )
 
 
 def fit_labels(status: FitLabelsStatus | None) -> Iterator[Finding]:
     if status is None:
-        advice = "it needs the API server; restart it if the setting is newer than the daemon"
+        advice = (
+            "make sure that the daemon uses the API server. If cluster.fitLabels was set after the daemon "
+            "started, restart the daemon"
+        )
         yield Finding.warning("fit-labels-stale", _STALE, "the daemon has no endpoint /fit-labels", advice)
     elif status.problem:
         advice = status.advice or "see the daemon's log; it retries at least every 90 seconds"
@@ -30,7 +33,8 @@ def fit_labels(status: FitLabelsStatus | None) -> Iterator[Finding]:
     if status is not None and status.unlabelled:
         yield Finding.warning(
             "fit-labels-incomplete",
-            "some resources have no fit labels, so the node does not pack, and their pods do not avoid it",
+            "some resources have no fit labels, so the labels neither attract pods for packing, nor keep "
+            "away pods whose requests of these resources do not fit",
             ", ".join(status.unlabelled),
             f"use at most {MAX_RESOURCES} resources on a node, with domains of at most {MAX_DOMAIN_LENGTH} "
             "characters",

@@ -238,7 +238,7 @@ def _affinity(objects: ClusterObjects, *, has_gate: bool) -> Iterator[Finding]:
         detail = "the gate's MutatingWebhookConfiguration is missing, or has no caBundle"
         advice = "add it with helm upgrade. If it exists, see the log of the gate or of cert-manager"
     else:
-        detail = "before Kubernetes 1.36 the gate adds it, and the gate is off"
+        detail = "before Kubernetes 1.36 the gate adds the affinity, and the gate is off"
         advice = (
             "set the chart's gate.enabled to true, or add the output of this command to your manifests: "
             "kubectl numaplace affinity -f FILE"

@@ -30,7 +30,7 @@ REMEDIES = {
 }
 
 SWITCH_ON = (
-    "containerd 2 has it on unless it was disabled; in containerd 1.7 set disable = false under "
+    "containerd 2 enables NRI by default; in containerd 1.7 set disable = false under "
     '[plugins."io.containerd.nri.v1.nri"], in CRI-O enable_nri = true under [crio.nri], and restart the '
     "runtime. In a container, mount the socket's directory, as the Helm chart does"
 )

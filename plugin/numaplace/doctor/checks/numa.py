@@ -172,7 +172,9 @@ def _unpublished(facts: Facts) -> Iterator[Finding]:
             "devices-without-numa-node",
             f"{name}: its plugin publishes no NUMA nodes: the devices follow no strategy, and no CPUs follow "
             "them",
-            "the ids lead to NUMA nodes of this host" if rule else "the ids lead to no NUMA node",
+            "the device ids can be mapped to NUMA nodes of this host"
+            if rule
+            else "the device ids cannot be mapped to NUMA nodes",
             f"{advice}. To leave the resource alone, {how_to_exclude(facts, name)}",
         )
 

@@ -108,8 +108,8 @@ def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Itera
     if free:
         yield Finding.problem(
             "unknown-devices",
-            f"{resource}: the kubelet has devices of it that numaplace does not find: another plugin "
-            "serves it, or the daemon runs with another configuration",
+            f"{resource}: the kubelet has devices that numaplace does not find: another plugin serves the "
+            "resource, or the daemon runs with another configuration",
             listed(sorted(free)),
             _ADVICE,
         )

@@ -36,7 +36,7 @@ _NOT_PREDICTED = (
     "numaplace decides inside the NUMA nodes that the kubelet chooses"
 )
 _REJECTED_WITH_GATE = (
-    "see that such pods do not bypass the gate, as with spec.nodeName or in an excluded namespace "
+    "make sure that pods do not bypass the gate, for example with spec.nodeName or in an excluded namespace "
     "(docs/gate.md#limits), or keep steering.headroom free"
 )
 _REJECTED_WITHOUT_GATE = (

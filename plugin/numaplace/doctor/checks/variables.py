@@ -27,5 +27,6 @@ def variables(daemon: DaemonFact) -> Iterator[Finding]:
             "variables-omitted",
             "some containers may lack NUMAPLACE_GPU_* variables",
             f"{reason}: {sample.value:.0f} since the daemon started",
-            _ADVICE.get(reason, "see the daemon's log") + ". If no pod reads them, set variables: false",
+            _ADVICE.get(reason, "see the daemon's log")
+            + ". If no pod reads these variables, set variables: false",
         )
