@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from itertools import islice, product
 
 import pytest
 from numaplace.core.managers.admission import Scope
@@ -92,3 +93,25 @@ def test_a_pod_that_asks_for_nothing_changes_nothing(scope):
     for nothing in (Request(()), Request.of({})):
         decision = choose(node, states, [nothing, one], settings=SETTINGS)
         assert decision == choose(node, states, [one], settings=SETTINGS)
+
+
+def test_the_budget_steers_fifty_requests_during_an_admission():
+    """The container under admission may have any of 18 requests, so the node has 19 possible states."""
+    names = [ResourceName(f"example.com/r{number}") for number in range(6)]
+    devices = dict.fromkeys(names, per_node(*[8] * 8))
+    hardware = Hardware(8, (16,) * 8, (64,) * 8, devices, steerable=frozenset(names))
+    requests = [
+        Request.of({**{names[(first + more) % 6]: 1 for more in range(wide)}, CPU: cpus, MEMORY: cpus << 30})
+        for first, wide, cpus in islice(product(range(6), (1, 2, 3), (1, 2, 4)), 50)
+    ]
+    machine, node = Machine(hardware), hardware.steering_node()
+    for number in range(3):
+        earlier_nodes = dict.fromkeys(names, (1 << number) - 1)
+        machine.create(f"p{number}", Request.of({names[2]: 1, CPU: 4, MEMORY: 1}), withheld=earlier_nodes)
+    states = next_states(node, machine.state(), {names[2]: 1}, mask=0b100, requests=requests)
+    assert len(states) == 19
+
+    decision = choose(node, states, requests, settings=SETTINGS)
+
+    assert decision.refusals == ()
+    assert {one.steered.mask for one in decision.requests} == {0b1000}

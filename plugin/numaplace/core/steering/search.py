@@ -188,9 +188,12 @@ class Search:
         return not wanted.admitted or outcome.mask == wanted.mask
 
     def _problem(self, withheld: Withheld, units: Sequence[Request]) -> Refusal | None:
+        # Most sets that fail here misplace a request. Finding that takes one prediction for each request,
+        # whereas finding a harm takes two for each request and each possible state. So harm is checked last.
         for unit in units:
             if not self._follows_strategy(unit, withheld):
                 return self._refusal(Reason.CONFLICT, request=unit)
+        for unit in units:
             for forecast in (self._forecast, *self._others):
                 worse = forecast.worse(unit, withheld)
                 if worse is not None:
