@@ -48,6 +48,10 @@ class Precedent:
     state: ManagersState | StateUnknown
     until_seconds: float
 
+    def applies_to(self, pod: Pod, *, now_seconds: float) -> bool:
+        """Return whether the pod has the same requests, and this precedent has not expired."""
+        return now_seconds < self.until_seconds and same_shape(pod, self.pod)
+
     def cause_for(self, pod: Pod, turn: Turn, state: ManagersState, *, now_seconds: float) -> str:
         """Return why the kubelet would reject this pod too, or an empty string if the pod may fit.
 
@@ -59,7 +63,7 @@ class Precedent:
         - Otherwise the pod is denied only while the state is unchanged. After a change, one further pod is
           allowed, to find out whether it fits.
         """
-        if turn.is_certain or now_seconds >= self.until_seconds or not same_shape(pod, self.pod):
+        if turn.is_certain or not self.applies_to(pod, now_seconds=now_seconds):
             return ""
         if turn.prediction is not None and turn.prediction.reason == TOPOLOGY_AFFINITY_ERROR:
             return turn.prediction.cause

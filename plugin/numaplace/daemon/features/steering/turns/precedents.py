@@ -50,7 +50,7 @@ class Precedents:
 
     def has_one_for(self, pod: Pod) -> bool:
         now = self._clock()
-        return any(now < one.until_seconds and same_shape(one.pod, pod) for one in self._precedents)
+        return any(one.applies_to(pod, now_seconds=now) for one in self._precedents)
 
     def rejected(self, uid: PodUid, read_state: Callable[[], ManagersState | StateUnknown]) -> None:
         """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""
