@@ -93,7 +93,7 @@ def _avoid_labels(limits: Limits, room: Room, devices: Sequence[ResourceName]) -
 def _pack_labels(view: NodeView, room: Room, devices: Sequence[ResourceName]) -> dict[str, int]:
     labels = {}
     for name in devices:
-        if name in room.links and not room.links[name].may_draw_pods:
+        if name in room.links and not room.links[name].may_attract_pods:
             continue
         stock = room.devices[name]
         if stock.pack_level and (name in room.claimable or _are_whole_devices(view, name)):

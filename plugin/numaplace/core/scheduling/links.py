@@ -42,7 +42,7 @@ class FreeLinks:
         return limit if self._links_first and limit < len(self._free) else None
 
     @property
-    def may_draw_pods(self) -> bool:
+    def may_attract_pods(self) -> bool:
         """Whether the node may attract pods for packing.
 
         The node must not attract pods if one of its NUMA nodes would now give a pod worse links than it would

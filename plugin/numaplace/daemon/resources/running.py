@@ -141,10 +141,10 @@ class RunningResource:
         elif self._rival.listed(bypass_count):
             self._served_elsewhere_changed()
 
-    def attach(self, context: ResourceContext) -> None:
+    def switch_context(self, context: ResourceContext) -> None:
         """Switch to the context of a new ``daemon.node.Node`` after a reload, and report the devices to it.
 
-        The kubelet notices nothing. This method has nothing to do with attaching to a vendor plugin.
+        The kubelet notices nothing.
         """
         self._on_accepted = context.on_accepted
         self._before_first = context.before_first
@@ -153,7 +153,7 @@ class RunningResource:
         # The new ``Node`` has seen no Allocate call for the devices that pods already hold. That must not
         # count as a sign of another plugin.
         self._rival.registered()
-        self._service.attach(context)
+        self._service.switch_context(context)
         if self._offered:
             self._service.put(self._service.topology.real_devices)
         if self.served_elsewhere:

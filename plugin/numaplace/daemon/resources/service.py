@@ -54,9 +54,9 @@ class ResourceService:
 
         The kubelet then has that plugin's device list, so steering treats the resource as another plugin's.
         """
-        self.attach(context)
+        self.switch_context(context)
 
-    def attach(self, context: ResourceContext) -> None:
+    def switch_context(self, context: ResourceContext) -> None:
         """Use the node state, decider, steering and variables of ``context`` from now on."""
         self._node_state = context.node_state
         self._decider = context.decider

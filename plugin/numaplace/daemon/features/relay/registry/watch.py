@@ -23,7 +23,7 @@ from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.registry.connection import REPLACED, connected, is_trusted_socket
 from numaplace.daemon.features.relay.registry.found import PluginSocket, scan_directory
 from numaplace.daemon.features.relay.registry.info import RegisteredPlugin, brief, endpoint_name, refusal
-from numaplace.daemon.features.relay.registry.troubles import Troubles
+from numaplace.daemon.features.relay.registry.problem_reporter import ProblemReporter
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff, TokenBucket
 
@@ -89,8 +89,8 @@ class RegistryWatch:
         self._directory = directory
         self._directories = directories
         self._on_plugin = on_plugin
-        self._troubles = Troubles(on_problem)
-        self._unused_endpoints = Troubles(on_problem)
+        self._problems = ProblemReporter(on_problem)
+        self._unused_endpoints = ProblemReporter(on_problem)
         self._clock = clock
         self._trusted_users = frozenset({0, os.geteuid()} if trusted_users is None else trusted_users)
         self._deadline_seconds = deadline_seconds
@@ -218,7 +218,7 @@ class RegistryWatch:
             await connection.notify_registered()
         tracked.settled = True
         tracked.trouble = ""
-        self._troubles.forget(tracked.socket.name)
+        self._problems.forget(tracked.socket.name)
 
     def _plugin(self, tracked: _TrackedSocket, info: pb.PluginInfo) -> RegisteredPlugin:
         """Return the plugin with the endpoint at which it will be called.
@@ -239,8 +239,8 @@ class RegistryWatch:
     def _report_ignored(self, troubles: Mapping[str, str]) -> None:
         self._ignored = troubles
         for kind, reason in troubles.items():
-            self._troubles.report(str(self._directory), reason, kind=kind)
+            self._problems.report(str(self._directory), reason, kind=kind)
 
     def _report_problem(self, tracked: _TrackedSocket, reason: str, *, kind: str) -> None:
         tracked.trouble = reason
-        self._troubles.report(tracked.socket.name, reason, kind=kind)
+        self._problems.report(tracked.socket.name, reason, kind=kind)

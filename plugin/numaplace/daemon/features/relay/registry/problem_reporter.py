@@ -9,7 +9,7 @@ from numaplace.util.recent import Recent
 MAX_REMEMBERED = 256
 
 
-class Troubles:
+class ProblemReporter:
     """Calls ``on_problem`` with a location and a message, once for each location and kind of problem."""
 
     def __init__(self, on_problem: Callable[[str, str], None]) -> None:
