@@ -16,7 +16,7 @@ HERE = Path(__file__).parent
 collect_ignore_glob = [] if "NUMAPLACE_GUEST_BUILT" in os.environ else ["test_*.py"]
 
 from guest.keeper import GuestLogs  # noqa: E402
-from guest.site import Site, running_site  # noqa: E402
+from guest.site import SharedSite, Site  # noqa: E402
 from harness.report import Report  # noqa: E402
 
 _LOGS = pytest.StashKey[GuestLogs]()
@@ -76,7 +76,13 @@ def scratch() -> Path:
 
 
 @pytest.fixture(scope="session")
-def site(built: Mapping[str, Path], scratch: Path, logs: GuestLogs) -> Iterator[Site]:
+def shared_site(built: Mapping[str, Path], scratch: Path, logs: GuestLogs) -> Iterator[SharedSite]:
+    shared = SharedSite(built, scratch, logs=logs)
+    yield shared
+    shared.stop()
+
+
+@pytest.fixture(scope="module")
+def site(shared_site: SharedSite) -> Site:
     """The guest with two NUMA nodes."""
-    with running_site(built, scratch / "site", logs=logs) as site:
-        yield site
+    return shared_site.running()

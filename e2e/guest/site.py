@@ -116,3 +116,28 @@ def running_site(
         site = Site(guest, runtime, GuestNode(guest), GuestDaemon(guest))
         guest.bind_vfio(*site.vfs(VFIO))
         yield site
+
+
+class SharedSite:
+    """The guest with two NUMA nodes, which several test files share because a boot is slow.
+
+    Even an idle guest takes half a core. So a test file that boots its own guest first calls ``stop``.
+    """
+
+    def __init__(self, built: Mapping[str, Path], scratch: Path, *, logs: GuestLogs) -> None:
+        self._built, self._scratch, self._logs = built, scratch, logs
+        self._stack = contextlib.ExitStack()
+        self._site: Site | None = None
+        self._boots = 0
+
+    def running(self) -> Site:
+        """Return the guest, and boot it if it does not run."""
+        if self._site is None:
+            self._boots += 1
+            scratch = self._scratch / f"site{self._boots}"
+            self._site = self._stack.enter_context(running_site(self._built, scratch, logs=self._logs))
+        return self._site
+
+    def stop(self) -> None:
+        self._site = None
+        self._stack.close()

@@ -17,7 +17,7 @@ from guest.daemon import GuestDaemon
 from guest.keeper import GuestLogs
 from guest.machine import Machine, NumaNode
 from guest.node import GuestNode, Runtime, probe_manifest
-from guest.site import NET, POD_SECONDS, SOURCES, Site
+from guest.site import NET, POD_SECONDS, SOURCES, SharedSite, Site
 from harness.kubelet import KubeletOptions
 from harness.pods import Pod, unique
 from harness.report import Report
@@ -60,7 +60,10 @@ done
 
 
 @pytest.fixture(scope="module")
-def site(built: Mapping[str, Path], scratch: Path, logs: GuestLogs) -> Iterator[Site]:
+def site(
+    built: Mapping[str, Path], scratch: Path, logs: GuestLogs, shared_site: SharedSite
+) -> Iterator[Site]:
+    shared_site.stop()
     with running_guest(MACHINE, built, scratch / "switches", logs=logs) as guest:
         guest.make_vfs(VFS)
         guest.load("virtio-gpu")

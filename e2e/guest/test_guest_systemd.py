@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from guest.keeper import GuestLogs
 from guest.pinning import ALL, HALF, WHOLE, run, serve, wait_connected, wait_for_cpus
-from guest.site import NET, TWO_NODES, Site, running_site
+from guest.site import NET, TWO_NODES, SharedSite, Site, running_site
 
 Cpusets = Mapping[str, tuple[frozenset[int], frozenset[int]]]
 """The CPUs and the memory nodes of each pod."""
@@ -22,7 +22,10 @@ BOTH_NODES = frozenset({0, 1})
 
 
 @pytest.fixture(scope="module")
-def site(built: Mapping[str, Path], scratch: Path, logs: GuestLogs) -> Iterator[Site]:
+def site(
+    built: Mapping[str, Path], scratch: Path, logs: GuestLogs, shared_site: SharedSite
+) -> Iterator[Site]:
+    shared_site.stop()
     with running_site(
         built, scratch / "systemd", logs=logs, machine=replace(TWO_NODES, systemd=True)
     ) as site:

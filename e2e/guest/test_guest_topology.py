@@ -11,7 +11,7 @@ from guest.daemon import GuestDaemon
 from guest.keeper import GuestLogs
 from guest.machine import Machine, NumaNode
 from guest.node import GuestNode, Runtime
-from guest.site import NET, POD_SECONDS, Site
+from guest.site import NET, POD_SECONDS, SharedSite, Site
 from harness.flows import placement, run_one_by_one
 from harness.kubelet import KubeletOptions
 from harness.pods import Pod, unique
@@ -34,7 +34,10 @@ MORE_MIB = 256
 
 
 @pytest.fixture(scope="module")
-def site(built: Mapping[str, Path], scratch: Path, logs: GuestLogs) -> Iterator[Site]:
+def site(
+    built: Mapping[str, Path], scratch: Path, logs: GuestLogs, shared_site: SharedSite
+) -> Iterator[Site]:
+    shared_site.stop()
     with running_guest(MACHINE, built, scratch / "topology", logs=logs) as guest:
         guest.make_vfs(VFS)
         runtime = Runtime(guest)
