@@ -21,8 +21,9 @@ side by side. A daemon that only observes the node takes none of these locks.
 
 Before kubelet 1.37, a plugin that numaplace has attached to must be watched for its exit
 (``core.attaching``). So a daemon that attaches to plugins holds a fourth, shared lock, ``watch``, until it
-exits. A daemon also holds ``watch`` if it finds a record that an earlier daemon has attached. That lock tells
-the old daemon whether the new daemon will watch the plugins. numaplace 0.6.0 does not watch them.
+exits. A daemon also holds ``watch`` if an earlier daemon has attached to a plugin and has left a record of it
+(``adapters.kubelet.attach_records``). That lock tells the old daemon whether the new daemon will watch the
+plugins. numaplace 0.6.0 does not watch them.
 
 numaplace 0.1 takes no locks. So a daemon also waits while another daemon listens on a socket of one of its
 resources or of the relay.

@@ -217,7 +217,10 @@ class Facts:
     by registering the plugin's socket again (``core.attaching``).
     """
     further_streams: tuple[AttachRecord, ...] = ()
-    """The plugins to which the kubelet has an extra ListAndWatch stream, since a daemon handed them back."""
+    """The plugins to which the kubelet has an extra ListAndWatch stream.
+
+    The kubelet opens such a stream when a daemon hands the plugin's resource back.
+    """
     cluster_objects: ClusterObjects | None = None
     """The cluster's objects. They are known only if ``kubectl numaplace`` runs the command."""
     state_files: StateFiles | None = None

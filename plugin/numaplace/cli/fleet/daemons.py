@@ -89,7 +89,8 @@ def read_fleet(arguments: Namespace, console: Console) -> Fleet:
 
     Raises ``InputError`` if the list in ``--daemons`` is invalid. Without that option, raises ``PeerError``
     if the local daemon cannot be read. If the list has several URLs, raises ``PeerError`` unless at least two
-    daemons respond, because one of them may be the local daemon.
+    daemons respond. A single response may come from the local daemon, so it does not show that other nodes
+    are reachable.
     """
     if arguments.daemons is None:
         name, client = console.env.get(NODE_NAME_ENV) or platform.node(), local_daemon(arguments, console)

@@ -39,7 +39,7 @@ class Headroom:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlacementSettings:
-    """The configuration's placement keys as values; ``config.placement`` builds them.
+    """The settings that affect placement. The module ``config.placement`` builds them from the configuration.
 
     ``strategies`` overrides ``strategy`` for single resources. For some resources, numaplace forwards the
     kubelet's calls to a vendor plugin. Such a resource is in ``vendor_chooses`` if the vendor plugin makes

@@ -27,7 +27,7 @@ _Device = tuple[ResourceName, DeviceId]
 
 @dataclass(frozen=True, slots=True)
 class LastHolders:
-    """For each device, the last pod that had it when that pod vanished from a List."""
+    """Remembers each device's last holder. A pod is recorded when it vanishes from the PodResources List."""
 
     _pods: Mapping[_Device, PodKey] = field(default_factory=dict)
     _restarted_at_seconds: float = -inf

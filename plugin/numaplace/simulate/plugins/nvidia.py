@@ -1,4 +1,4 @@
-"""A model of NVIDIA's k8s-device-plugin. It prefers well-linked GPUs, and shares of the least busy cards.
+"""A model of how NVIDIA's k8s-device-plugin chooses devices.
 
 For whole GPUs, the model follows ``bestEffortPolicy.Allocate`` of go-gpuallocator. That function scores a set
 of GPUs by the links between them. It tries every way to divide the available GPUs into sets of the requested
@@ -9,7 +9,7 @@ GPU.
 For example, a container requests two of the GPUs ``a b c d``, and only ``b d`` have an NVLink. The best
 division into pairs is ``a c`` and ``b d``, and the response is ``b d``.
 
-A *share* is a part of a card, such as a time slice.
+A *share* is a part of a card, such as a time slice. The plugin takes each share from the least busy card.
 """
 
 from __future__ import annotations

@@ -40,8 +40,8 @@ class ContainerResult:
     ``affinity`` is the Topology Manager's mask, or ``None`` for no preference. ``structural`` is the mask
     that would be chosen if no allocation strategy scored the NUMA nodes. ``rule`` is the comparison rule by
     which the chosen hint won. ``candidates`` are the merged hints that were compared, in the order of their
-    masks. Under the Topology Manager's policy ``none``, these fields describe numaplace's first choice of
-    devices, if it made one.
+    masks. Under the Topology Manager's policy ``none``, these fields describe how numaplace chose the
+    devices. They come from the container's first GetPreferredAllocation call in which a rule decided.
 
     ``pairs`` are the container's pairs of devices, such as a GPU and a NIC, whichever component chose them.
     Devices without a known PCI path form no pairs. ``lacking`` names the resources that the container did not

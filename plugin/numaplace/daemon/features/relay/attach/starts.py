@@ -18,9 +18,9 @@ A plugin that registers by itself can die between its Register call and the kube
 then dials that path for 10 seconds (``client.Connect``), and may reach the plugin's next process after both
 that process and numaplace have registered.
 
-No API of the kubelet shows a pending round or connection, and an attached daemon would notice the later
-registration only when a pod gets devices without a call to that daemon. So numaplace waits in these three
-cases, and in no other.
+No API of the kubelet shows a pending round or connection. If the kubelet registers the plugin after numaplace
+has attached, the kubelet stops calling numaplace. numaplace would notice that only after a pod has got
+devices without such a call. So numaplace waits before attaching in these three cases, and in no other.
 """
 
 from __future__ import annotations
@@ -52,14 +52,20 @@ class _Socket:
 
 
 class PluginStarts:
-    """Follows the sockets under one kubelet at a time. All times are those of the monotonic ``clock``."""
+    """Tracks the plugins' sockets, and starts over when the kubelet restarts.
+
+    All times are those of the monotonic ``clock``.
+    """
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._kubelet: SocketIdentity | None = None
         self._sockets: dict[Path, _Socket] = {}
         self._maybe_dead: dict[Path, SocketIdentity] = {}
-        """The sockets that this kubelet may have dialled in vain, until their plugins have devices."""
+        """The sockets that this kubelet may have dialled in vain.
+
+        A socket's entry is removed once its plugin has healthy devices.
+        """
 
     def scan(self, directory: Path, kubelet: SocketIdentity) -> list[Path]:
         """Return the other plugins' sockets, and note the new ones."""
