@@ -39,7 +39,7 @@ def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
 
 
 class NearCpus(StatefulProvider[CpuState]):
-    """The CPU manager for ``plan``. It divides a container's CPUs among its leading devices."""
+    """The CPU manager for ``core.pinning.plan``. It divides a container's CPUs among its leading devices."""
 
     def __init__(self, allocator: Allocator, devices: PlannedDevices) -> None:
         super().__init__(allocator.cpu)
@@ -120,7 +120,11 @@ def divide_cpus(
 
 
 class NearMemory(StatefulProvider[MemoryState]):
-    """The memory manager for ``plan``. Memory follows the exclusive CPUs, or else the leading devices."""
+    """The memory manager for ``core.pinning.plan``.
+
+    It takes a container's memory from the NUMA nodes of the container's exclusive CPUs. If the container has
+    no exclusive CPUs, it uses the NUMA nodes of the leading devices.
+    """
 
     def __init__(
         self, allocator: Allocator, devices: PlannedDevices, cpus: StatefulProvider[CpuState]

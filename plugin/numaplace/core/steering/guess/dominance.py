@@ -1,10 +1,10 @@
-"""Proves that a withheld set harms no request at all, under the policy ``single-numa-node``.
+"""Proves that withholding topology cannot get any pod rejected, under the policy ``single-numa-node``.
 
-The *withheld set* consists of the free devices that steering publishes without topology (``core.steering``).
-For each NUMA node A with such devices, there must be a NUMA node B that keeps its true topology. B must have
-at least as many free devices, free exclusive CPUs and free bytes of every memory type as A. Any pod that fits
-on A then fits on B, so withholding A's topology cannot cause a rejection. The other policies may admit a pod
-on several NUMA nodes, which this comparison does not cover.
+To *withhold* topology is to publish free devices without their NUMA nodes (``core.steering``). For each NUMA
+node A with such devices, there must be a NUMA node B on which no topology is withheld. B must have at least
+as many free devices, free exclusive CPUs and free bytes of every memory type as A. Any pod that fits on A
+then fits on B, so withholding A's topology cannot cause a rejection. The other policies may admit a pod on
+several NUMA nodes, which this comparison does not cover.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from numaplace.core.topology_manager.options import PolicyName
 def right_for_any(
     node: KubeletModel, state: ManagersState, tables: PreferredMasks, withheld: Withheld
 ) -> bool:
-    """Return whether withholding this topology is certain to harm no request."""
+    """Return whether it is certain that withholding this topology cannot get any pod rejected."""
     if node.policy != PolicyName.SINGLE_NUMA_NODE:
         return False
     nodes = node.topology.nodes

@@ -9,7 +9,10 @@ requests and annotations. A *List* is a response of the kubelet's PodResources A
 Times are seconds of one monotonic clock.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes.
+NUMA nodes. The *true topology* has nothing withheld.
+
+The module ``messages`` defines the queue's input *events*, such as ``Tick``, and its output *effects*, such
+as ``LookUp``.
 """
 
 from __future__ import annotations
@@ -53,7 +56,7 @@ class Phase(IntEnum):
     WAITING = auto()
     """The gate's request is open, and the pod has no place in the order yet."""
     PUBLISHING = auto()
-    """The pod is planned. The response waits until the kubelet has the pod's topology."""
+    """The pod is planned. The response to the gate waits until the kubelet has the topology for this pod."""
     ALLOWED = auto()
     """The gate has its response, and the binding has not been seen yet."""
     BOUND = auto()
@@ -130,7 +133,7 @@ class Entry:
     refusal: Refusal | None = None
     """Why the pod has no plan."""
     interrupted: Refusal | None = None
-    """Why the pod gets the true topology, although its plan steered it."""
+    """Why the pod gets the true topology, although its plan was to withhold topology."""
     by_gate: bool = True
     """False for a pod that was first seen when it was bound."""
 

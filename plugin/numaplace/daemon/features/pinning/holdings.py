@@ -1,5 +1,7 @@
 """Holds the current ledger of NRI mode ``exclusive``, and applies plans, assignments and releases to it.
 
+In that mode, numaplace assigns CPUs and memory itself, as a plugin of the container runtime.
+
 The *ledger* (``core.pinning.ledger``) records each container's *holding*: its exclusive CPUs and its memory.
 A *plan* chooses the CPUs and memory of all of a pod's containers together (``core.pinning.plan``). This
 module runs on the event loop, and gives each plan a deadline.
@@ -253,7 +255,7 @@ class Holdings:
         return 0 if holding is None or holding.foreign else holding.cpu_bits
 
     def adopt(self, running: Running, spec: requested.Pod, *, until_seconds: float) -> None:
-        """Call ``fit`` for an existing container, and report if it gets exclusive CPUs only now."""
+        """Call ``fit`` for an existing container, and report if it started without its exclusive CPUs."""
         had = self.cpu_bits(running) & bits_of(parse_cpulist(running.cpus))
         self.fit(running, spec, until_seconds=until_seconds)
         if not had and self.cpu_bits(running):

@@ -193,7 +193,11 @@ class Relay:
             self._memory_due.set()
 
     def drop_expired(self) -> bool:
-        """Drop the resources whose plugins have not returned; return whether ``names`` has changed."""
+        """Drop the resources whose plugins are gone, and return whether ``names`` has changed.
+
+        An allowed resource is dropped only after ``RelayTimes.expiry``, and never if the configuration names
+        it.
+        """
         for name in [name for name, resource in self._disallowed.items() if not resource.connected]:
             del self._disallowed[name]
             self._drop(name)

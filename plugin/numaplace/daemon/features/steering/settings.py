@@ -23,14 +23,14 @@ class Settings:
     """Steering's settings.
 
     - ``on`` says whether steering is enabled.
-    - ``choice`` has the strategies and the configured requests.
+    - ``choice`` has the NUMA allocation strategies, and the pod requests that the operator has declared.
     - ``kubelet_versions`` allows steering on minor versions of the kubelet that numaplace was not tested
       with.
     - ``deadline_seconds`` bounds the time that steering adds to one Allocate call.
     - Steering stops while the latest PodResources List is older than ``stale_seconds``.
     - ``gate`` says whether the binding gate is in use. Topology is then withheld only while a pod that the
       gate has announced is being admitted.
-    - If ``live_list`` is false, steering requests no List during Allocate, and publishes all topology.
+    - If ``live_list`` is false, steering requests no List during Allocate, and withholds no topology.
     """
 
     on: bool
