@@ -73,7 +73,7 @@ def parser() -> ArgumentParser:
         "from as few NUMA nodes as the hardware allows. For the other nodes, shows the fewest pods to\n"
         "evict. Nothing is changed. The scheduler has further criteria, such as taints and the sum of\n"
         "all requests. If no node has room, kubectl numaplace fit also prints the commands that free one.\n"
-        "Create your pod first: the plan then follows its selectors, tolerations and whole request.",
+        "Create your pod first, so that the freed node suits its selectors, tolerations and requests.",
         epilog="exit codes: 0 a node could align it now, 1 none could, 2 bad input\n"
         "example: numaplace fit nvidia.com/gpu=4,cpu=32,memory=64Gi",
     )
