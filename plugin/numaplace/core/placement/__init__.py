@@ -39,5 +39,6 @@ with the VF:
 
 Other requests use further modules. ``vendor``, ``order``, ``best_linked`` and ``bridges`` work with a vendor
 plugin that has a preference of its own. ``reuse`` and ``team`` consider the pod's other containers.
-``linked`` and ``sparing`` leave good devices to later pods.
+``linked`` keeps groups of closely connected GPUs free for later pods, and ``sparing`` does the same for pairs
+of a GPU and a nearby NIC.
 """

@@ -34,10 +34,12 @@ _MIB_PER_GIB = 1024
 class Limits:
     """The largest aligned request for each of ``devices`` and of ``COMPUTE``, in the labels' units.
 
-    A limit that covers everything free becomes ``UNLIMITED``. That saves label updates, and is safe because
-    the scheduler sends no larger request anyway. ``attracts_pods`` says that the node has labels that attract
-    pods for packing. Such a node states its real limits instead of ``UNLIMITED``. The scheduler's own check
-    is not enough there, because the Node's allocatable resources in the API server can be out of date.
+    If the node can align the whole free amount of a resource, the limit becomes ``UNLIMITED``. That saves
+    label updates, and is safe because the scheduler sends no larger request anyway.
+
+    ``attracts_pods`` says that the node has labels that make the scheduler prefer it to emptier nodes. Such a
+    node states its real limits instead of ``UNLIMITED``. The scheduler's own check is not enough for such a
+    node, because the Node's allocatable resources in the API server can be out of date.
     """
 
     def __init__(
@@ -71,14 +73,17 @@ class Limits:
         order = room.devices[self._devices[0]].best_order() if self._devices else room.nodes
         ranked = sorted(with_devices or room.nodes, key=self._rank_by_free, reverse=True)
         possible = [self._of_whole_request(_beginning_with(node, order)) for node in ranked]
-        # Missing links between GPUs lower only the ``first`` limits, and not the ``other`` limits. So a node
-        # with unlinked GPUs next to their NICs still ranks above a node that would split the pod.
+        # If the free GPUs lack direct links, such as NVLink bridges, only the ``first`` limits are lowered.
+        # So a node with unlinked GPUs next to their NICs still ranks above a node that would split the pod.
         first = {name: self._linked(name, n) for name, n in self._certain(ranked[0], possible[0]).items()}
         others = [one for one in possible if any(one[name] > first[name] for name in first)]
         return first, {name: max(one[name] for one in others) for name in first} if others else {}
 
     def _linked(self, resource: ResourceName, limit: int) -> int:
-        """Reduce a limit to the largest request whose GPUs are as well linked as on an empty node."""
+        """Reduce a limit to the largest request whose GPUs are as well linked as on an empty node.
+
+        Links are direct connections between GPUs, such as NVLink bridges (``core.scheduling.links``).
+        """
         links = self._room.links.get(resource)
         return min(limit, links.limit or limit) if links else limit
 

@@ -24,7 +24,10 @@ from numaplace.core.scheduling.keys import (
 )
 
 MAX_POD_RESOURCES = 5
-"""Enough for GPUs and four NIC resources. The size of the affinity grows with the square of this number."""
+"""The most device resources that a ``Request`` counts. It is enough for GPUs and four NIC resources.
+
+The node affinity that is added to a pod (``affinity``) grows with the square of this number.
+"""
 
 KINDS_BY_IMPORTANCE = (DeviceKind.GPU, DeviceKind.NIC, DeviceKind.OTHER)
 

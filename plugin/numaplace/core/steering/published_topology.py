@@ -70,9 +70,10 @@ def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, 
     the marker has more hints: every set of the machine's NUMA nodes gives a hint, if the set includes at
     least one NUMA node of the marker.
 
-    The result is ``withheld`` if that leaves few enough hints. Otherwise all NUMA nodes except ``wanted`` are
-    withheld. That is the last resort, because an unexpected pod would then have no other NUMA node to go to.
-    If even that leaves too many hints, the result is 0.
+    ``wanted`` has the NUMA nodes to which the pod is steered. The result is ``withheld`` if that leaves few
+    enough hints. Otherwise all NUMA nodes except ``wanted`` are withheld. That is the last resort: if the
+    kubelet admitted a different pod first, that pod would have no other NUMA node to go to. If even the last
+    resort leaves too many hints, the result is 0.
     """
     if node.policy is PolicyName.SINGLE_NUMA_NODE:
         return withheld

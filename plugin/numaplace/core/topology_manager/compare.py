@@ -12,7 +12,8 @@ these rules that separates the two hints decides:
 4. of two hints with the same mask the current one stays;
 5. the narrower mask wins; if both are equally wide and ``prefer-closest-numa-nodes`` is set, the mask whose
    NUMA nodes are closer to each other wins;
-6. if both hints have a score and the scores differ, the strategy decides;
+6. if both hints have a score and the scores differ, the higher score wins under the strategy
+   ``most-allocated``, and the lower score wins under ``least-allocated``;
 7. otherwise the lower node ids win.
 
 Rules 1 to 5 and 7 alone are a total order, so the best hint under them does not depend on the order in which

@@ -31,8 +31,8 @@ class Supply(Protocol):
     def external(self) -> bool:
         """Whether the devices come from somewhere other than a scan of the host, such as a vendor plugin.
 
-        A vendor plugin may send its devices at any time, so other resources do not delay their first scan for
-        an external supply.
+        Resources run their first scans of the host one after another. They do not wait for an external
+        supply, because a vendor plugin may send its devices at any time.
         """
 
     @property

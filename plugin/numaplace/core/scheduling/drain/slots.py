@@ -10,7 +10,7 @@ assumes that each rival takes as many of the group's slots as it can. A group ma
 remains for each of its replicas.
 
 In the example, the large replica has one slot, so it must have no rival. The small replica has five slots, of
-which the large replica takes four. So the plan works if it evicts the large replica first.
+which the large replica takes four. So both replicas find room if the large replica is evicted first.
 """
 
 from __future__ import annotations
