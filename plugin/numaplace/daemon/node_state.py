@@ -105,7 +105,7 @@ class NodeStateHolder:
         return now_seconds if grant is None else grant.shown_since_seconds
 
     def pod_lost(self) -> None:
-        """Note that a pod has ended before any List showed its admission."""
+        """Record that a pod has ended before any List showed its devices."""
         self.now = self.now.pod_lost()
 
     def written(self, checkpoint: IdsByResource | None, *, since: NodeState | None = None) -> None:

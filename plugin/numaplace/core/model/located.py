@@ -10,7 +10,8 @@ known, so its devices are guessed to be GPUs. Milliseconds later, the daemon has
 as a fact.
 
 A *bridge* is a set of GPUs that NVLink connects directly, and an XGMI *hive* is the same for AMD's GPUs. A
-*share* is a device that stands for a part of a card, such as a time slice (``core.model.sharing``).
+*share* is a device that stands for a part of a card, such as a time slice (``core.model.sharing``). A
+*ticket* is a device that gives access to all cards of its resource, as with the RDMA shared plugin.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
 """Decides which node affinity terms a pod gets: none, those that avoid nodes, or also those that pack.
 
-``affinity`` describes the terms. By default, a pod is not packed if its spec or another program already
-decides how the workload's pods are distributed. The workload's owner can override the default with
-``CHOICE_LABEL``.
+Terms that *avoid* keep a pod away from nodes that would misalign or reject it. Terms that *pack* prefer the
+fullest nodes on which the pod fits. ``core.scheduling.affinity`` builds both kinds.
+
+By default, a pod is not packed if its spec or another program already decides how the workload's pods are
+distributed. The workload's owner can override the default with ``CHOICE_LABEL``.
 """
 
 from __future__ import annotations

@@ -19,8 +19,8 @@ from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_extended_re
 ALIGNED = "free.aligned"
 """The label for the largest request of this resource alone that the node can align.
 
-The node would not put such a request on more NUMA nodes than it needs, give it worse linked GPUs than an idle
-node would, or reject it.
+The node would admit such a request, and put it on no more NUMA nodes than it needs. The links between its
+GPUs would be as good as on an idle node.
 """
 FIRST = "free.first"
 """The label for the largest aligned request on the *first* NUMA node, which has the most free resources.

@@ -78,7 +78,7 @@ class Snapshot:
         return {node: self.usage(resource, 1 << node) for node in self.topology.nodes}
 
     def off_nodes(self, resource: ResourceName) -> Usage:
-        """Return the usage of the devices without a NUMA node, which ``usage`` counts for no mask."""
+        """Return the usage of the devices without a NUMA node. The method ``usage`` never counts them."""
         state = self.device_states.get(resource, NO_STATE)
         devices = {device for device, mask in state.table.healthy.items() if not mask}
         return Usage(len(devices), len(devices & state.in_use))

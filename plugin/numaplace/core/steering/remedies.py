@@ -57,7 +57,7 @@ REMEDIES: Mapping[Reason, Remedy] = {
     Reason.CONFLICT: NO_ACTION,
     Reason.UNSAFE: NO_ACTION,
     Reason.HEADROOM: NO_ACTION,
-    # These are transient. doctor has its own warnings for admissions through the gate that keep failing.
+    # These are transient. If turns keep failing, doctor reports that with separate warnings.
     Reason.UNDER_ADMISSION: NO_ACTION,
     Reason.KUBELET_STARTED: NO_ACTION,
     Reason.OUT_OF_TIME: NO_ACTION,
@@ -86,7 +86,7 @@ REMEDIES: Mapping[Reason, Remedy] = {
     Reason.FAILED: Remedy(
         for_node="see the steering error in the daemon's log, and report it if it looks like a bug"
     ),
-    # Without the gate, steering depends on the known requests.
+    # Without the gate, the next pod is unknown. So steering has to know which requests pods may make.
     Reason.REQUESTS_UNKNOWN: Remedy(for_node=_DECLARE),
     Reason.OTHERS_MAY_COME: Remedy(for_node=_DECLARE),
     Reason.MIXED_STRATEGIES: Remedy(

@@ -1,8 +1,9 @@
 """Warns if a strategy *separates* a pod, that is, puts its containers on different NUMA nodes.
 
 Under the Topology Manager scope ``container``, the strategy (KEP-6007) is applied to each container
-separately. A pod's first container makes its NUMA node more allocated, so the goal ``spread`` sends the
-second container to another NUMA node. That is unwanted if the two containers share hugepages, for example.
+separately. A pod's first container makes its NUMA node more allocated, so the strategy ``least-allocated``
+sends the second container to another NUMA node. That is unwanted if the two containers share hugepages, for
+example.
 """
 
 from __future__ import annotations

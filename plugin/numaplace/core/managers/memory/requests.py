@@ -1,7 +1,8 @@
 """The memory requests of a pod or a container.
 
 Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``getContainerRequestedResources``,
-``getPodRequestedResources``, both without the gate PodLevelResourceManagers (off by default in 1.37).
+``getPodRequestedResources``. The feature gate ``PodLevelResourceManagers`` is assumed to be off, which is its
+default in 1.37.
 """
 
 from __future__ import annotations
