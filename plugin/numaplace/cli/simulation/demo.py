@@ -23,7 +23,9 @@ def parser() -> ArgumentParser:
         epilog="example: numaplace demo --verbose",
     )
     command.add_argument(
-        "--verbose", action="store_true", help="also show the reason for each choice, and two more settings"
+        "--verbose",
+        action="store_true",
+        help="also show the reason for each choice, a run without a strategy, and a run with weights",
     )
     add_output_option(command)
     return command

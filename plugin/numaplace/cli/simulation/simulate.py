@@ -66,8 +66,8 @@ def parser() -> ArgumentParser:
     command.add_argument(
         "--compare",
         action="store_true",
-        help="run it under several settings (without numaplace, each goal, the file's own, NRI) and "
-        "compare the placements; if no step creates a pod, replay the running pods",
+        help="compare the placements without numaplace, with the goals pack and spread, with the file's "
+        "own settings, and with NRI; if no step creates a pod, replay the running pods",
     )
     command.add_argument(
         "--runs",
@@ -88,7 +88,7 @@ def parser() -> ArgumentParser:
         type=Path,
         help="print a scenario for the machine in FILE: the output of nvidia-smi topo -m, rocm-smi "
         "--showtopo or lstopo --of xml, or an NCCL topology file; - is standard input. With --compare, run "
-        "it and show the gain",
+        "it and show what numaplace improves",
     )
     command.add_argument(
         "--verbose",
