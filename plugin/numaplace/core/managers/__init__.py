@@ -1,1 +1,1 @@
-"""Ports of the kubelet's CPU, memory and device managers. ``admission.admit`` admits a pod with them."""
+"""Reimplements the kubelet's CPU, memory and device managers. ``admission.admit`` admits a pod with them."""

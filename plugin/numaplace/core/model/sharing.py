@@ -29,7 +29,11 @@ _NUMBERED = re.compile(r"(.*[^\W_])[^a-zA-Z0-9.]+[a-z]*\d{1,6}")
 
 @dataclass(frozen=True)
 class Sharing:
-    """How the ids of one resource relate to cards. ``card`` maps each share to its card, if that is known."""
+    """How the ids of one resource relate to cards.
+
+    ``card`` maps each share to its card, if that is known. ``may_have_bridges`` says that the devices are
+    GPUs that NVLink bridges may connect (``core.placement.bridges``).
+    """
 
     unit: Unit = Unit.WHOLE
     card: Mapping[DeviceId, str] = field(default_factory=dict)
@@ -64,6 +68,7 @@ def sharing_of(masks: Mapping[DeviceId, int], *, gpu_of: Mapping[DeviceId, str])
     for unit in filter(units.__contains__, _SHARES):
         card = {DeviceId(id_): one.card for id_, one in known.items() if one.format.unit is unit and one.card}
         # A share's number does not prove sharing: Intel's plugin adds one even if a card has only one share.
+        # ``BOOKED`` devices always count as shares. The plugin's own scheduler chooses their card.
         if _has_siblings(card) or unit is Unit.BOOKED:
             return Sharing(unit, card)
     if units == {Unit.INSTANCE}:

@@ -92,10 +92,11 @@ def place(request: DeviceRequest, context: PlacementContext) -> Placement:
     placer = partial(_Placer, request, context, available=available, must_include=must_include)
     placement = placer(sets={}).best()
     located, groups = context.located, context.located.direct_links
-    # If the vendor plugin would overrule these GPUs, choose again among the best-linked sets. numaplace
-    # infers the bridges from the plugin's responses, so it can mistake the GPUs of a NUMA node for a bridge.
-    # ``links.tiers`` has the groups of linked GPUs without those false bridges. The first placement stands if
-    # no group remains there, and there are no XGMI hives (AMD's equivalent of bridges).
+    # If the vendor plugin would overrule these GPUs, choose again among the sets with the most links. That is
+    # done only if the GPUs have XGMI hives (AMD's equivalent of bridges), or if ``links.tiers`` has groups of
+    # linked GPUs. ``direct_links`` alone is not proof of a link. numaplace infers the bridges from the
+    # plugin's responses, so it can mistake all GPUs of a NUMA node for a bridge. ``links.tiers`` omits such
+    # false bridges.
     if context.links_first and groups and (located.hives or located.links.tiers):
         if request.strict_mask:
             aligned = (one for one in available if index.mask.get(one, 0) & request.strict_mask)
@@ -192,7 +193,8 @@ class _Placer:
         ids = search.best_of(ranked)
         if ids == favored.ids and self._are_equally_near(favored.equally_good, role.networks):
             return self.placement(choice, favored)
-        # The partners mattered, so only the devices of the same port are equally good.
+        # The choice depended on the nearness to the partners. So only the other devices of the same port
+        # would be equally good.
         same_port = next(port_ids for port_ids in pools.values() if ids[-1] in port_ids)
         return self.placement(choice, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, purpose))
 

@@ -3,9 +3,9 @@
 The kubelet makes no GetPreferredAllocation call for reused devices. So the init container's call is the only
 chance to choose them well for the sidecars and app containers that will keep them.
 
-For example, an init container requests 8 VFs, and the app container 8 VFs and 8 GPUs. The VFs are chosen
-beside 8 GPUs, instead of being packed on one port. In the call for the GPUs, these VFs count as allocated to
-the app container.
+For example, an init container requests 8 VFs, and the app container 8 VFs and 8 GPUs. numaplace chooses
+VFs that are near 8 GPUs, instead of taking all VFs from one NIC port. In the later call for the GPUs, these
+VFs count as allocated to the app container.
 """
 
 from __future__ import annotations

@@ -130,9 +130,10 @@ class Room:
 
 
 def _aligns(view: NodeView) -> bool:
-    """Return whether a policy narrows the devices that a plugin may choose from.
+    """Return whether a Topology Manager policy limits a plugin's choice to the devices of some NUMA nodes.
 
-    Under NRI, numaplace's default policy ``best-effort`` does not narrow them.
+    If numaplace assigns CPUs and memory through NRI, the view has numaplace's own policy instead of the
+    kubelet's. Its default, ``best-effort``, does not limit the choice.
     """
     unconfined = PolicyName.BEST_EFFORT if view.nri else PolicyName.NONE
     return view.policy is not None and view.policy.name is not unconfined and len(view.topology.nodes) > 1
@@ -143,7 +144,7 @@ def _free_ids(snapshot: Snapshot, resource: ResourceName) -> Ids:
 
 
 def _located_resources(snapshot: Snapshot) -> Iterator[ResourceName]:
-    """Skip resources without NUMA nodes, such as /dev/kvm, which cannot be split."""
+    """Yield the device resources that have NUMA nodes. Others, such as /dev/kvm, need no alignment."""
     topology = snapshot.topology
     for name in snapshot.device_states.keys() - {MARKER}:
         if len(topology.nodes) == 1 or snapshot.usage(name, topology.mask).allocatable:

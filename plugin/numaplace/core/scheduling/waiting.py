@@ -105,8 +105,9 @@ def outlook_of(
 def claimed_outlook(pod: Pod, view: NodeView, claims: Claims) -> Outlook | None:
     """Return an ``Outlook`` with an obstacle if DRA makes waiting useless, and otherwise ``None``.
 
-    That is the case if a container can be split, and DRA provides one of its extended resources. The
-    scheduler has allocated those devices before the binding, and denying the binding does not release them.
+    Waiting is useless if a container can be split, and DRA provides one of its extended resources. numaplace
+    makes a pod wait by denying its binding to the node. The scheduler has allocated the DRA devices before
+    the binding, and a denial does not release them.
     """
     claimed = {name for name in claims.devices if not _is_located(view.snapshot, name)}
     if claimed.isdisjoint(pod.effective_limits):
@@ -194,7 +195,7 @@ class _Rule:
         return (dict.fromkeys(amounts, nodes) for nodes in combinations(self._nodes, size))
 
     def _with_following_nics(self, amounts: Amounts) -> Iterator[_Layout]:
-        """Yield layouts in which each NIC resource uses those of its NUMA nodes that are nearest the GPUs."""
+        """Yield layouts that take the NICs from the NUMA nodes with NICs that are nearest to the GPUs."""
         gpus, nics = (
             [name for name in amounts if kind_of(name, self._kinds) is kind]
             for kind in (DeviceKind.GPU, DeviceKind.NIC)

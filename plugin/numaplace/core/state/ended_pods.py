@@ -95,7 +95,7 @@ def _has_devices(pod: PodUse) -> bool:
 def _has_nothing_new(pod: PodUse, before: PodUse) -> bool:
     """Return whether the entry has only resources that it also had ``before``."""
     if _has_devices(pod) and not _has_devices(before):
-        return False  # The usual case, in each decision: the previous pod has been admitted.
+        return False  # The usual case: the pod was under admission, and has received its devices since.
     now, then = contribution_of(pod), contribution_of(before)
     devices = dict(then.devices)
     return (

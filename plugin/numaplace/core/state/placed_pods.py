@@ -1,8 +1,9 @@
 """Detects when a pod has all its devices, so that an Event can report its actual placement.
 
-A container gets one resource after another. A pod is therefore reported once a later pod proves that it has
-finished admission (``core.state.admission``). There may never be a later pod, so a pod is also reported when
-its entry in the PodResources List has been unchanged for ``SETTLED_SECONDS``.
+A container gets one resource after another, so a pod is reported only after its admission has finished. The
+kubelet admits one pod at a time. A new pod in the PodResources List therefore proves that the earlier pods
+have finished admission (``core.state.admission``). There may never be a new pod, so a pod is also reported
+when its entry in the List has been unchanged for ``SETTLED_SECONDS``.
 """
 
 from __future__ import annotations

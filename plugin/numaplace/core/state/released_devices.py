@@ -3,8 +3,9 @@
 The kubelet removes an ended pod from its checkpoint only at the next admission, before it computes any hint
 (``UpdateAllocatedDevices``). ``unlisted_devices`` recognizes such devices if a PodResources List has shown
 their pod. After a reboot, however, the kubelet rejects the node's pods before the daemon has listed them.
-Their devices would then look like those of init containers, and would count as in use. numaplace could then
-not influence the kubelet's choice of NUMA nodes for the first replacement pod (``core.steering``).
+Their devices are then in the checkpoint but in no List, just like the devices of init containers. Without
+this module, they would count as in use. numaplace would then be unable to influence the kubelet's choice of
+NUMA nodes for the first replacement pod (``core.steering``).
 """
 
 from __future__ import annotations

@@ -33,9 +33,10 @@ def next_states(
     """Return the possible states once the container under admission has all that it requests.
 
     ``held`` counts the devices that the container has so far, and ``mask`` has their NUMA nodes. ``state``
-    already counts these devices as allocated. Each of the expected ``requests`` with exactly these device
-    counts gives one state. ``state`` itself comes last, in case the admission fails. If no request matches,
-    the result is empty, because the container's further needs are unknown (``ManagersState.unsettled``).
+    already counts these devices as allocated. The container's full request is unknown, and ``requests`` are
+    the guesses for it. Each guess with exactly the device counts of ``held`` gives one state. ``state``
+    itself comes last, in case the admission fails. If no guess matches, the result is empty, because the
+    container's further needs are unknown (``ManagersState.unsettled``).
     """
     if node.cpu is None or node.memory is None:
         return ()
