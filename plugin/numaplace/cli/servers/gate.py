@@ -54,7 +54,8 @@ def parser() -> ArgumentParser:
     command = command_parser(
         "gate",
         "Runs the binding gate: a webhook that announces each pod to its node's daemon before it is bound.\n"
-        "Before Kubernetes 1.36, it also adds the marker and the node affinity to new pods.",
+        "Before Kubernetes 1.36, it also adds a node affinity to new pods, and a request for the marker.\n"
+        "The marker is a placeholder device through which numaplace selects a container's NUMA node.",
         epilog="The chart runs it with gate.enabled. Reference: docs/gate.md\n\n"
         "example: numaplace gate --namespace numaplace --daemon-selector app=numaplace --tls-dir /tls",
     )
@@ -119,7 +120,12 @@ def parser() -> ArgumentParser:
         metavar="SECONDS",
         help="the webhook's timeoutSeconds (default: %(default)s)",
     )
-    add("--token-file", type=Path, metavar="FILE", help="on the host network: a token for the daemons")
+    add(
+        "--token-file",
+        type=Path,
+        metavar="FILE",
+        help="token to send to the daemons if the gate runs on the host network",
+    )
     add("--nominate", action="store_true", help="nominate a node that fits for a denied pod (experimental)")
     return command
 

@@ -64,7 +64,7 @@ def parser() -> ArgumentParser:
         "assess",
         "Replays the running pods under each setting that the nodes allow. Prints the gain of the best\n"
         "one, and the helm command that applies it. It changes nothing, and works with daemons that\n"
-        "only observe.",
+        "only observe. A setting is a NUMA allocation strategy and the mechanism that enforces it.",
         epilog="example: numaplace assess --strategy spread",
     )
     add_fleet_options(command)
