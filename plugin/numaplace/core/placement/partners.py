@@ -23,7 +23,10 @@ from numaplace.core.placement.sparing import Sites
 from numaplace.core.state.snapshot import Snapshot
 
 PredictOffer = Callable[[ResourceName, int], tuple[Ids, Ids]]
-"""Predicts the must-include and the available devices of the kubelet's call for a resource and an amount."""
+"""Predicts the kubelet's GetPreferredAllocation call, given a resource and an amount.
+
+It returns the devices that the choice must include, and the other devices that are available.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,9 +69,10 @@ class Follows:
 
 @dataclass(frozen=True, slots=True)
 class Spares:
-    """The container requests no partners, so it leaves devices near ``free`` partners to later containers.
+    """The container requests no partners, so it avoids the devices that are near ``free`` partners.
 
-    For example, a container that requests only a NIC avoids the NICs beside free GPUs (``sparing``).
+    Later containers may need those devices. For example, a container that requests only a NIC avoids the NICs
+    beside free GPUs (see the module ``sparing``).
     """
 
     free: Sites

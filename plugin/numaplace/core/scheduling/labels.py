@@ -44,7 +44,8 @@ def fit_labels(
 ) -> dict[str, str]:
     """Return the node's fit labels, as they will be once the ``arrivals`` have been admitted.
 
-    ``pack`` says that the node's goal is to pack. ``view`` must not already count the DRA ``claims``.
+    ``pack`` is true if the node's strategy is ``most-allocated``. Only such a node gets the labels that the
+    *pack* terms match. ``view`` must not already count the DRA ``claims``.
     """
     room = Room(view, claims, arrivals=arrivals, pack=pack)
     devices = _labelled(room)

@@ -42,7 +42,11 @@ class Stock:
 
     @property
     def pack_level(self) -> int:
-        """How strongly the node should attract pods: the number of ``PACK_STEPS`` that its use exceeds."""
+        """How strongly the node should attract pods, so that it fills up before emptier nodes do.
+
+        ``PACK_STEPS`` are thresholds for the used fraction of the resource. The level is the number of
+        thresholds that this fraction exceeds.
+        """
         capacity = sum(self.capacity.values()) + self.capacity_anywhere
         return sum(capacity - self.total_free > step * capacity for step in PACK_STEPS)
 
@@ -71,7 +75,7 @@ class Stock:
     def take(self, amount: int, order: Sequence[int]) -> Counter[int]:
         """Take the amount, and return how much came from each NUMA node.
 
-        Devices without a NUMA node are counted for the first one in ``order``.
+        Devices without a NUMA node count towards the first NUMA node in ``order``.
         """
         by_node = Counter[int]()
         for node in order:
@@ -94,7 +98,7 @@ class FirstFitStock(Stock):
     """The devices of a DeviceClass. The scheduler takes the first free ones, whatever their NUMA nodes.
 
     ``queue`` has the free devices in that order, each with its NUMA node. If the NUMA nodes in the queue are
-    0, 0, 0, 1, 1, 1, 1, 0, the node splits a pod with 4 GPUs even while it is empty.
+    0, 0, 0, 1, 1, 1, 1, 0, even an empty node splits a pod with 4 GPUs.
     """
 
     queue: dict[ClaimedDevice, int] = field(default_factory=dict)
