@@ -23,8 +23,8 @@ from numaplace.core.model.pci import Level
 _Area = tuple[int, str | Port | Ids]
 """An area's depth, from 0 for the narrowest, and its name.
 
-If an area has no known name, the device's ``Port`` serves as the name. A ``Port`` is a group of devices with
-one link.
+If an area has no known name, the device's ``Port`` serves as the name. A ``Port`` stands for the devices
+that share one piece of hardware, such as the partitions of a GPU.
 """
 _Position = tuple[_Area, ...]
 """All areas of a device. The devices of one position are interchangeable."""

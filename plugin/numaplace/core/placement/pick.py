@@ -4,12 +4,15 @@ The NUMA nodes are used one after another. Within each NUMA node, these criteria
 first (see the module ``preference``):
 
 1. The VFs of a network bond are taken from distinct ports.
-2. A free GPU and a free NIC that are beside each other are left to later pods.
-3. Linked GPUs are kept together, and the devices come from few groups.
+2. A free GPU and a free NIC that are *beside* each other are left to later pods. Such devices share a card,
+   a PCIe switch or a root port (see the module ``sparing``).
+3. GPUs that are *linked*, such as by NVLink or a PCIe switch, are kept together (see the module ``linked``).
+   The devices also come from few groups.
 4. The device that has been free for the longest time is taken.
 
-A *group* is a PF with its VFs, or a GPU with its partitions. A *port* is a group of devices with one link. A
-*pool* is a set of available devices. The *partners* of GPUs are NICs, and the other way round.
+A *group* is a PF with its VFs, or a GPU with its partitions. A *port* is a group together with its position
+in the PCI tree. A *pool* is a set of available devices. The *partners* of GPUs are NICs, and the partners of
+NICs are GPUs.
 """
 
 from __future__ import annotations
@@ -82,8 +85,9 @@ def pick_devices(
         else:
             picked = _pick_sparing(located.by_port(pool), need, free_partners=free_partners, groups=groups)
         if ranks and (worse := {one for one in picked.equally_good if ranks[one] > ranks[picked.ids[0]]}):
-            # A vendor plugin may choose among the equally good GPUs, so remove those that would break a link.
-            # For a request of several GPUs, the plugin considers the links itself.
+            # A vendor plugin may choose among the equally good GPUs, so remove those whose choice would
+            # leave fewer linked GPUs free together. For a request of several GPUs, the plugin considers the
+            # links itself.
             return Picked(picked.ids, picked.equally_good - worse, Near.LINKED_GPUS)
         chosen += picked.ids
         near = near or picked.near

@@ -61,7 +61,8 @@ def upcoming_request(
     pending = {name: amount for name, amount in requester.pending.items() if name != resource}
     requester = replace(requester, pending={**pending, request.resource: request.size})
     if requester.pod is not None and requester.requested is not None and resource not in requester.requested:
-        # Another container of the pod requests the resource (``team``), and has its own CPUs and memory.
+        # Another container of the pod requests the resource, and has its own CPUs and memory. The module
+        # ``team`` explains why that container's devices count as pending here.
         other = [one for one in requester.pod.in_order if resource in one.limits][-1]
         amounts = amounts_of(requester.pod, other)
         pending = {one: amount for one, amount in requester.pending.items() if one in node.located} | amounts

@@ -26,7 +26,9 @@ def are_separated(masks: Iterable[int]) -> bool:
 
 
 def separated_pods(snapshot: Snapshot) -> Iterator[PodKey]:
-    """Yield each separated pod that fits on one empty NUMA node, where the scope ``pod`` could keep it.
+    """Yield each separated pod that would fit on one empty NUMA node.
+
+    The scope ``pod`` could keep the containers of such a pod together.
 
     A container that has only memory, such as a small sidecar, does not count: it runs on the shared CPUs of
     all NUMA nodes.

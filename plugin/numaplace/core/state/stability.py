@@ -48,8 +48,8 @@ class StabilityLog:
     ) -> float | None:
         """Return the time until which some pod may still be under admission, or ``None`` if no pod may be.
 
-        ``may_request`` says whether a pod may request more devices. The pods that may not are ignored. The
-        time limit is long because a vendor plugin may respond slowly, and the kubelet has already chosen the
+        Only the pods that might request more devices count, and ``may_request`` identifies them. The time
+        limit is long because a vendor plugin may respond slowly, and the kubelet has already chosen the
         container's NUMA nodes when it calls that plugin.
         """
         now = change.taken_at_seconds

@@ -158,7 +158,8 @@ class PreferredPlugin:
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
         """Return how many CPUs the pod can get on each NUMA node.
 
-        The result is empty unless numaplace places the pod's CPUs according to its devices.
+        The result is empty here. The subclass ``PinningPlugin`` overrides this method, because it places a
+        pod's CPUs according to the pod's devices.
         """
         del pod
         return {}

@@ -65,9 +65,9 @@ class Selection:
 
 
 def _is_for_vfs(selectors: SriovSelectors, card: NetworkFunction) -> bool:
-    """Return whether the card shows that the set is for VFs.
+    """Return whether the network function ``card`` shows that the set of selectors is for VFs.
 
-    That is the case if the card is a VF that matches the set. It is also the case if the card is a PF that
+    That is the case if ``card`` is a VF that matches the set. It is also the case if ``card`` is a PF that
     matches, and the set uses only properties that the PF's VFs will share, such as the vendor.
     """
     if card.function.is_vf:
