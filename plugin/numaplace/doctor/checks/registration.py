@@ -67,7 +67,7 @@ def _socket(facts: Facts) -> Finding:
             "not-a-socket",
             "kubelet.sock is not a socket",
             f"{socket.path} is a {socket.kind.value if socket.kind is PathKind.DIRECTORY else 'file'}",
-            "a mount of the socket file made before the kubelet's start leaves an empty directory: stop the "
+            "mounting the socket file before the kubelet starts leaves an empty directory: stop the "
             f"container that mounts it, remove {socket.path}, mount the parent directory instead, and "
             "restart the kubelet",
         )
