@@ -45,7 +45,7 @@ class MemoryBlock:
 class ContainerUse:
     """The resources of one container. ``cpus`` are its exclusive CPUs.
 
-    ``claims`` are its DRA claims. They do not count in the scores of NUMA nodes.
+    ``claims`` are its DRA claims. They do not count in the utilization scores of NUMA nodes (KEP-6007).
     """
 
     name: str
@@ -87,8 +87,8 @@ class Allocatable:
 
     Reserved CPUs and unhealthy devices are not included. The blocks of numaplace's placeholder resource
     (``names.MARKER``) are not in ``devices``. All devices of that resource have the same NUMA nodes, so
-    ``markers`` keeps the blocks of only one device. They show whether the kubelet has applied the resource's
-    latest device list.
+    ``markers`` keeps the blocks of only one device. The NUMA nodes in these blocks show whether the kubelet
+    has applied the resource's latest device list.
     """
 
     devices: tuple[DeviceBlock, ...] = ()

@@ -1,7 +1,7 @@
 """The result of a decision: the devices, and the reasons for them as data.
 
 ``text`` turns the reasons into a sentence for the log, Events and ``explain``. A *mask* is a set of NUMA
-nodes, with one bit for each.
+nodes, with one bit for each. A *score* says how full a mask is (KEP-6007).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class PlacementOutcome(StrEnum):
     ALL = "all"
     """All available devices were requested, so there was nothing to choose."""
     NO_TOPOLOGY = "no-topology"
-    """Too few available devices have a NUMA node, so only the criteria for devices applied."""
+    """Too few available devices have a NUMA node, so the devices were chosen without comparing NUMA nodes."""
 
 
 class Near(StrEnum):
@@ -35,9 +35,9 @@ class Near(StrEnum):
     OTHERS_PAIRS = "others-pairs"
     """To leave a free GPU and the free NIC beside it to a container that needs both."""
     LINKED_GPUS = "linked-gpus"
-    """To leave linked GPUs, or the slices of a card, free together."""
+    """To keep a group of closely connected GPUs, or of one card's slices, free for a larger request."""
     CPUS = "cpus"
-    """To have free CPUs on their NUMA nodes."""
+    """To give the container devices whose NUMA nodes have free CPUs."""
 
 
 class VendorChoice(StrEnum):
@@ -56,7 +56,7 @@ class Candidate:
 
     mask: int
     preferred: bool
-    """Whether the mask is among the best for the container's other needs (``together``)."""
+    """Whether the mask is among the best for the container's other needs (see the module ``together``)."""
     score: int
     """The weighted mean of the resources' ``scores``; 0 if there are none."""
     scores: Mapping[ResourceName, int] = field(default_factory=dict)
@@ -75,7 +75,10 @@ class MaskReasons:
     cpu_mask: int = 0
     """The NUMA nodes of the container's future exclusive CPUs; 0 unless they ruled out a candidate."""
     near: Near | None = None
-    """Set if some candidates have a worse match of GPUs and NICs, fewer free CPUs, or worse links."""
+    """Set if some candidates lost because of where their devices are.
+
+    Such a candidate matches GPUs and NICs less well, has fewer free CPUs, or has worse GPU-to-GPU links.
+    """
 
 
 @dataclass(frozen=True, slots=True)

@@ -143,7 +143,8 @@ def _parts(key: str, node: Node, problems: Problems) -> Iterator[tuple[Found, Ke
         parts = [Found(plain)]
     for part in parts:
         inner = nearest(node, *part.path)
-        if part.document is None or not isinstance(inner, Section):  # A ConfigMap's text has one location.
+        # A ConfigMap holds the configuration as one string, so all keys get that string's source location.
+        if part.document is None or not isinstance(inner, Section):
             inner = Section(inner.where, {str(name): inner for name in part.document or ()})
         yield part, Keys(inner, ".".join(filter(None, (key, *map(str, part.path)))), problems)
 

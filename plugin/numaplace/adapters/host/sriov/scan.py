@@ -64,7 +64,7 @@ class SriovSource:
         self._had_vfs.update(function.address for function in functions if function.numvfs)
         with collecting_read_errors() as errors:
             self._uplinks = default_route_carriers(self._roots)
-        # The routes can be mounted and still unreadable, as under SELinux.
+        # Even if the host's /proc/1/net is mounted, its routing tables can be unreadable, as under SELinux.
         self._routes_error = next(iter(errors), "")
         numa = NumaCheck(self._roots.sysfs)
         self._places.refresh()

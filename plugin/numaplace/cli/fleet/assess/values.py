@@ -3,7 +3,7 @@
 An *advice* is the strategy that is recommended for a group, and the way to enforce it. The *gate* is the
 admission webhook for pods' bindings (``numaplace.gate``). To *steer* a pod is to lead the kubelet to a chosen
 NUMA node (``core.steering``). A *redirected* device plugin registers with numaplace instead of the kubelet.
-In a *mixed* cluster, only some nodes need that (``replay.Redirection``).
+In a *mixed* cluster, only some nodes need redirected plugins (``replay.Redirection``).
 """
 
 from __future__ import annotations
@@ -23,8 +23,9 @@ GOAL_OF = {strategy: goal for goal, strategy in GOALS.items()}
 MUTATING_POLICIES_FROM_MINOR = 36
 """The first minor version of Kubernetes in which the chart uses a MutatingAdmissionPolicy.
 
-Before that version, the binding gate also has to add the node affinity to new pods. Checking the kubelet's
-version is enough, because a kubelet is never newer than its API server.
+The policy gives new pods a preferred node affinity for nodes where they fit on one NUMA node. Before that
+version, the binding gate has to add this affinity (``gate.mutate``). Checking the kubelet's version is
+enough, because a kubelet is never newer than its API server.
 """
 WITHOUT_GATE = {"gate": {"enabled": False}}
 

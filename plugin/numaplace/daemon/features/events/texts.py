@@ -96,7 +96,8 @@ def notes_of(
     by_container = {split.container.name: split for split in splits}
     for container in use.containers:
         split = by_container.get(container.name)
-        # A split container also has its devices of the ``claimed`` resources, which come through DRA.
+        # Unlike ``container``, ``split.container`` includes the devices that come from DRA claims.
+        # ``claimed`` names the resources of those devices.
         blocks = _blocks(split.container if split else container)
         own = [block for block in blocks if block.resource in ours]
         missed = {
@@ -108,7 +109,7 @@ def notes_of(
             ", ".join(_location_text(block, snapshot) for block in blocks),
             *_reasons(own, pairs_of(container), snapshot, answers=answers, steered=steered),
         ]
-        # A long message is cut at its end, so the remedy goes before the devices' ids.
+        # A long message is cut at its end, so a warning's cause and advice go before the devices' ids.
         reason = PLACED
         if missed:
             reason = NOT_PLACED

@@ -1,4 +1,4 @@
-"""Learns which GPUs share an NVLink bridge, by calling the plugin's GetPreferredAllocation.
+"""Learns which GPUs share an NVLink bridge, by calling GetPreferredAllocation on the vendor's device plugin.
 
 ``core.placement.bridges`` chooses the requests. They are sent only while no pod waits for the plugin.
 
