@@ -47,7 +47,7 @@ class _Condition(msgspec.Struct):
 
 
 class _Part(msgspec.Struct, rename="camel"):
-    """The fields in use of a pod's metadata, spec and status."""
+    """The fields that this module reads from a pod's metadata, spec and status."""
 
     uid: str = ""
     creation_timestamp: datetime | None = None

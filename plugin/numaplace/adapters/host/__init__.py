@@ -1,1 +1,1 @@
-"""Reads devices, CPUs and memory from sysfs and procfs, whose root directories are arguments."""
+"""Reads devices, CPUs and memory from sysfs and procfs. Callers say where these are mounted."""

@@ -68,7 +68,7 @@ class Strategy(StrEnum):
 
 
 GOALS = {"pack": Strategy.MOST_ALLOCATED, "spread": Strategy.LEAST_ALLOCATED}
-"""The strategy for each value of the Helm chart's ``goal``. The values also serve as strategy names."""
+"""The strategy for each value of the Helm chart's ``goal``. Settings accept these words as strategies."""
 
 
 class Chooser(StrEnum):

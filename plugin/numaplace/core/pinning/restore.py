@@ -79,8 +79,8 @@ def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: L
 def with_idle(restored: Ledger, previous: Ledger, existing: Collection[ContainerKey]) -> Ledger:
     """Return ``restored`` plus the ``previous`` holdings of containers that do not exist at the moment.
 
-    A previous holding is dropped if another pod now runs on its CPUs. It is also dropped if its pod was only
-    planned, or if another component had set its CPUs.
+    A previous holding is dropped if another pod now runs on its CPUs. It is also dropped if another
+    component had set its CPUs, or if the runtime had not yet created any container of its pod.
     """
     by_pod: dict[PodUid, int] = {}
     for (uid, _), holding in restored.holdings.items():

@@ -78,7 +78,7 @@ def _taken_by(arrivals: Sequence[Arrival], view: NodeView) -> Iterator[list[Unse
     """Yield the amounts that the arrivals take from each NUMA node, in two scenarios.
 
     In the first scenario they take the fullest NUMA nodes, and in the second the emptiest. Both are tried,
-    because an arrival may have no planned NUMA nodes, and could then take any.
+    because numaplace may not have chosen NUMA nodes for an arrival, which could then take any of them.
     """
     if not arrivals:
         yield []
@@ -96,7 +96,7 @@ def _taken_by(arrivals: Sequence[Arrival], view: NodeView) -> Iterator[list[Unse
 def _hint_has_all_nodes(
     prediction: PodPrediction, pod: Pod, *, view: NodeView, assigned: Collection[ResourceName]
 ) -> bool:
-    """Return whether the hint for the whole pod has all NUMA nodes, and numaplace assigns its resources.
+    """Return whether the hint for the whole pod has all NUMA nodes, and all its resources are ``assigned``.
 
     Such a hint restricts nothing, so numaplace chooses as freely as under the policy ``none``. For example,
     it can then align two containers with 3 GPUs each, although no single NUMA node holds the whole pod.

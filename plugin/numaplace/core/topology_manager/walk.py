@@ -1,4 +1,7 @@
-"""Finds the merged hint that the strategy picks, among those that tie if scores are ignored.
+"""Finds the merged hint that KEP-6007's ``numa-allocation-strategy`` picks by score.
+
+Scores decide only between hints that tie by all earlier rules. The masks of these hints are the *wanted*
+masks (``Aim``).
 
 The kubelet tries all combinations of one hint per resource in lexicographic order, and merges each into a
 hint. If that hint beats the best hint so far, it becomes the current hint. We call this loop the *fold*. The
@@ -8,7 +11,7 @@ and this module follows the fold itself, as a depth-first search with one level 
 
 The search enters only the branches that can change the current hint. To recognize these branches, a table for
 each resource lists the masks that the later resources can still merge to, and the most points that they can
-add. ``terms`` defines *term*, *key* and *points*.
+add. ``terms`` defines *term*, *key*, *points* and *weight*.
 
 For a strategy that prefers the lowest score, points are negated here, so that more points are always better.
 """

@@ -108,7 +108,7 @@ def states_to_come(
 ) -> tuple[ManagersState, ...]:
     """Return the states that the next admission may find, the likeliest first.
 
-    ``state`` must already count the grant. If the container matches no known request, we do not know what
+    ``state`` must already count the grant. If the container matches none of ``requests``, we do not know what
     else it will take. Its NUMA nodes are then marked as ``ManagersState.unsettled``. If its NUMA nodes are
     unknown, all NUMA nodes are marked. The result ends with the states in which the admission has failed and
     the container's devices have been released.
@@ -196,8 +196,8 @@ def _still_needed(holdings: PossibleHoldings, requested: Mapping[ResourceName, i
 def _needed_by_next_container(holdings: PossibleHoldings, units: Sequence[Request]) -> set[ResourceName]:
     """Return the resources that the next container may request, after an unknown pod's init container.
 
-    If the container holds an amount of a resource that matches no known request, it must be an init
-    container. That resource is then always in the result.
+    If the container holds a number of devices that none of the ``units`` requests, it must be an init
+    container. The resource of these devices is then always in the result.
     """
     held = holdings.held
     of_init_container = {

@@ -21,8 +21,9 @@ Listed, missing         -           -           -         gone      gone
 Tick, after a deadline  ALLOWED     ALLOWED     overdue   overdue   overdue
 ======================  ==========  ==========  ========  ========  ========
 
-The rows for ``Listed`` assume that the kubelet has made the pod's Allocate calls. Behind other pods,
-``Planned`` can also leave a pod waiting (``Wait``), or allow it at once. The other events change no phase.
+The rows for ``Listed`` assume that the kubelet has made the pod's Allocate calls. If other pods are ahead
+of the pod, ``Planned`` can also leave it waiting (``Wait``), or allow it at once. The other events change no
+phase.
 
 The queue has three responses to a surprise, from the mildest to the strongest:
 
@@ -31,10 +32,11 @@ The queue has three responses to a surprise, from the mildest to the strongest:
   without a plan may overtake the unbound pods. The pods from there on get the true topology.
 - ``_interrupt``: the kubelet's next pod is in doubt. All expected pods get the true topology.
 
-The package's docstring defines *turn*, *plan*, *step*, *grant*, *shape* and *expected*. In short, a pod's
-turn lasts from the response to the gate until its admission. Its plan has a step for each decision of the
-Topology Manager, with the topology to withhold and the Allocate calls (grants) that end the step. Pods of one
-shape have equal requests, and the expected pods are those that have a place in the order.
+The package's docstring defines *turn*, *plan*, *step*, *grant*, *shape* and *expected*. In short, the *gate*
+is the admission webhook that asks the daemon before a pod is bound. The pod's turn begins when the daemon
+responds, and ends when the pod is admitted. Its plan has a step for each decision of the Topology Manager,
+with the topology to withhold and the Allocate calls (grants) that end the step. Pods of one shape have equal
+requests, and the expected pods are those that have a place in the order.
 
 The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``). To
 *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
@@ -538,7 +540,7 @@ class _Change:
             self._stop_planning(Stopped.IDLE)
 
     def _exchange(self, changes: Mapping[PodUid, Entry | None]) -> None:
-        """Put each entry in the place of the pod with its key. ``None`` removes that pod."""
+        """Replace the entry of each pod whose UID is in ``changes``. The value ``None`` removes the pod."""
         parts = self.queue.waiting, self.queue.expected
         waiting, expected = (filter(None, [changes.get(one.pod.uid, one) for one in part]) for part in parts)
         self.queue = replace(self.queue, waiting=tuple(waiting), expected=tuple(expected))

@@ -6,6 +6,9 @@ allocation does not change while the pod exists.
 
 The PodResources API cannot replace these reads. It shows a claim only after the pod's admission, and it does
 not show which container uses which device.
+
+A *card* is a device of a ResourceSlice, with its NUMA nodes and the resource name under which it is counted
+(``cards.Card``).
 """
 
 from __future__ import annotations

@@ -134,17 +134,17 @@ class Publisher:
         """
         self._changes += 1
         self._used, earlier = dict(chosen), self._recent()
-        # Devices that running pods hold lose their topology too. Any pod may end during the planned
-        # admission, and its devices would then draw the planned pod to a withheld NUMA node. A restarted
-        # kubelet needs the topology of these devices, so their topology is restored when the old kubelet's
-        # stream ends.
+        # Devices that running pods hold lose their topology too. Such a pod may end while the kubelet admits
+        # the next pod. Its devices would then draw the next pod to a withheld NUMA node. A restarted kubelet
+        # needs the topology of these devices, so their topology is restored when the old kubelet's stream
+        # ends.
         self._publish(following, recorded_too=True)
         sent, next_checkpoint = self._recent(), self._context.next_checkpoint
         if in_call and not earlier and len(sent) == 1 and next_checkpoint is not None:
             self._receipts = {sent[0]: next_checkpoint()}
 
     async def settled(self, seconds: float) -> None:
-        """If nothing is withheld, wait up to ``seconds`` until the kubelet has true topology."""
+        """If nothing is withheld, wait up to ``seconds`` until the kubelet has every device's topology."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds), self._settling:
                 if not self.withheld:
