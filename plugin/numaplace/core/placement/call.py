@@ -37,9 +37,9 @@ class Resource:
     def leads(self) -> bool:
         """Whether this resource's devices must be chosen before the container's other devices.
 
-        That is so if the vendor plugin has the last word, or if shares are taken from the least busy cards.
-        The devices may then end up on NUMA nodes that numaplace does not prefer. Choosing them first lets
-        numaplace place the container's other devices near them.
+        That is so if the vendor plugin chooses the devices and numaplace only breaks ties, or if shares are
+        taken from the least busy cards. The devices may then end up on NUMA nodes that numaplace does not
+        prefer. Choosing them first lets numaplace place the container's other devices near them.
         """
         return self.settings.chooser is Chooser.VENDOR and bool(self.has_preference or self.sharing.card)
 
@@ -72,7 +72,8 @@ class NodeFacts:
 class DeviceRequest:
     """A request for ``size`` devices of a resource, with the container that it is for.
 
-    It is made from the kubelet's GetPreferredAllocation call, or predicted for a later call (``upcoming``).
+    It comes from the kubelet's GetPreferredAllocation call, or it predicts a later call (see the module
+    ``upcoming``).
     """
 
     resource: ResourceName

@@ -9,9 +9,9 @@ Suppose that one NUMA node has the linked pairs ``a b`` and ``c d``, the other h
   unlinked GPUs only when no pair is left. The node's labels (``core.scheduling.keys``) then say that it
   cannot align such a pod.
 - *NUMA node first.* The Topology Manager or numaplace takes the fuller NUMA node, so the pod gets ``a c``.
-  The labels could state a limit of one GPU. But that would hide the four linked GPUs that are free, and would
-  rank the node as low as nodes that reject the pod. So the limits stay as they are. The node only drops the
-  labels that make the scheduler prefer it as a fuller node.
+  The labels could say that the node can align only one GPU. But that would hide the four linked GPUs that are
+  free, and would rank the node as low as nodes that reject the pod. So the labels for the largest aligned
+  request do not change. The node only drops the labels that make the scheduler prefer fuller nodes.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ class FreeLinks:
 
     def __init__(self, located: Located, free: Ids, *, aligns: bool) -> None:
         self._links, self._by_mask, self._free = located.links, located.by_mask, free
-        # NVLink bridges are learned only from a plugin that chooses by links.
+        # numaplace learns NVLink bridges from the plugin's choices (``core.placement.bridges``). So if any
+        # bridges are known, the plugin prefers linked GPUs.
         self._links_first = bool(located.bridges.known) and not aligns
 
     @property
@@ -43,7 +44,7 @@ class FreeLinks:
 
     @property
     def may_attract_pods(self) -> bool:
-        """Whether the node may attract pods for packing.
+        """Whether the node may have the labels that attract pods to fuller nodes.
 
         The node must not attract pods if one of its NUMA nodes would now give a pod worse links than it would
         if it were idle. If links come first, this property is always true, because ``limit`` reports that
@@ -61,7 +62,7 @@ class FreeLinks:
         """Subtract an arriving pod. ``by_node`` has the number of GPUs that it takes from each NUMA node."""
         pools = [(self._by_mask.get(1 << node, self._free), count) for node, count in by_node.items()]
         total = sum(by_node.values())
-        # If a pod requests several GPUs, a plugin that chooses by links picks them from the whole machine.
+        # If a pod requests several GPUs, a plugin that prefers linked GPUs picks from the whole machine.
         # For a single GPU, the plugin accepts numaplace's choice. numaplace takes that GPU from the NUMA node
         # in ``by_node``, unless links cross NUMA nodes.
         if self._links_first and (total > 1 or self._links.cross_numa_nodes):

@@ -31,8 +31,8 @@ from numaplace.core.state.admission import (
 class Specs:
     """The specs of the node's pods that have not terminated, from the kubelet or the API server.
 
-    Terminated pods are also absent from the List (``ended_pods``), so a List entry with the name of a
-    terminated pod is a new pod.
+    Terminated pods are also absent from the List (see ``core.state.ended_pods``). So if a List entry has the
+    name of a terminated pod, the entry belongs to a new pod.
     """
 
     pods: Mapping[PodKey, Pod] = field(default_factory=dict)
@@ -156,8 +156,8 @@ def attribute(
     is_next = found[0].use is not None or found[0].container.kind is ContainerKind.INIT
     if is_preference and admission.pod is not None and is_next:
         # The call is for the first matching container. It cannot be for a later container with the same
-        # number of devices. If that container reuses an init container's devices, it gets no call at all. If
-        # it does not, its call comes only after the List shows the first container with its devices.
+        # number of devices. If the later container reuses an init container's devices, it gets no call at
+        # all. Otherwise its call comes only after the List shows the devices of the first container.
         del found[1:]
     requests = [amounts_of(match.pod, match.container) for match in found]
     request = requests[0] if all(one == requests[0] for one in requests) else None
@@ -220,8 +220,8 @@ def _agrees_with_spec(use: PodUse, spec: Pod) -> bool:
 def _matches(use: PodUse, spec: Pod, resource: ResourceName, size: int | None) -> Iterator[_Match]:
     """Yield the pod's containers that request ``size`` devices of the resource, and may not have them yet.
 
-    ``None`` stands for any size. The containers before the last one with any resource have finished
-    admission, and are skipped. The List does not show whether an init container has finished. So an init
+    ``None`` stands for any size. Once a container has a resource, all earlier containers have finished
+    admission, so they are skipped. The List does not show whether an init container has finished. So an init
     container is yielded until a later container has a resource.
     """
     listed = {one.name: one for one in use.containers}

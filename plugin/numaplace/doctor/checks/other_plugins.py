@@ -74,7 +74,8 @@ def _by_socket_name(facts: Facts, resource: ResourceName) -> Iterator[Finding]:
     relayed = {one.endpoint for one in status.resources if one.resource == resource} if status else set()
     for socket in (*facts.directory.sockets, *facts.registry.sockets):
         owner = plugin_at(socket.path.name, resource)
-        # With KUBELET_SOCKET, NVIDIA's plugin keeps its own socket beside the kubelet's.
+        # The environment variable KUBELET_SOCKET can make NVIDIA's plugin register with numaplace. The
+        # plugin's own socket then stays in the kubelet's directory, but is no conflict.
         if owner and socket.listening and socket.path.name not in relayed:
             yield Finding.problem(
                 "socket-conflict",

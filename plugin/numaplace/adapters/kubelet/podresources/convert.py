@@ -58,7 +58,7 @@ allocation can wait.
 """
 
 MAX_RESOURCES = 512
-"""The limit on distinct resource names in a response, because a snapshot keeps totals for each."""
+"""The limit on distinct resource names in a response, because numaplace keeps totals for each name."""
 
 _CPUS_PER_PART = 8
 """This number of CPU ids counts as one part, because they also take memory."""

@@ -67,7 +67,7 @@ class Assessed:
         return self.advice is None or (self.is_active(self.advice) and not self.group.ignores_sockets)
 
     def is_active(self, setting: Setting) -> bool:
-        """Whether the setting is in effect on all nodes of the group, and for all resources that allow it."""
+        """Whether all nodes of the group use the setting, for every resource that numaplace can serve."""
         group = self.group
         return group.active[setting] == len(group.names) and not group.unserved
 

@@ -1,9 +1,10 @@
 """Chooses the node to free for a request, the replicas to evict from it, and their order.
 
 The scheduler spreads replicas, so a few of them can keep a large pod off every node. A plan cordons one node
-and evicts replicas that have room elsewhere. ``demand`` decides which nodes suit the large pod. ``groups``
-decides which pods may be evicted. ``slots`` checks whether their replacements are certain to find room. A
-*group* is the replicas of one controller on one node.
+and evicts replicas that have room elsewhere. A *group* is the replicas of one controller on one node.
+
+The module ``demand`` decides which nodes suit the large pod, and the module ``groups`` decides which pods may
+be evicted. The module ``slots`` checks whether the replacements of those pods are certain to find room.
 """
 
 from __future__ import annotations

@@ -26,10 +26,11 @@ def held_by_others(
     """Return the amounts, by resource and NUMA node, of the containers that match no ``known`` request.
 
     Under the scope ``pod``, whole pods are compared instead. A container that is still being admitted has
-    only a part of its resources, so it matches no request either. The module ``interchangeable`` counts how
-    many pods with known requests fit on a NUMA node. There, such a container reduces the NUMA node's
-    capacity, instead of counting as one of those pods. An allocation that spans several NUMA nodes counts on
-    each.
+    only a part of its resources, so it matches no request either. An allocation that spans several NUMA nodes
+    counts on each.
+
+    The module ``interchangeable`` subtracts these amounts from a NUMA node's capacity. It then counts how
+    many pods with known requests fit into the rest.
     """
     found: Counter[tuple[ResourceName, int]] = Counter()
     for pod in snapshot.pods:

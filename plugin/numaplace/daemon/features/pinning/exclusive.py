@@ -379,7 +379,7 @@ class ExclusiveCpus(Plugin):
             push(self._updates())
 
     async def change_host(self, allocator: Allocator) -> None:
-        """Adapt to changed CPUs or memory of the host. Containers that lack CPUs now get new ones."""
+        """Adapt to changed CPUs or memory of the host. A container that has too few CPUs gets new ones."""
         holdings, before = self.holdings, self.ledger
         holdings.allocator = self._running.allocator = allocator
         holdings.ledger = within(allocator, before)

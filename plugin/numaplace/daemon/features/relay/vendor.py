@@ -186,8 +186,9 @@ class Vendor:
     async def call(self, call: Call[_T]) -> _T:
         """Make a call that a pod waits for, and return its response.
 
-        A slow call may continue for as long as the plugin responds to probes. If the plugin does not respond,
-        it *hangs*: this call and all later calls raise ``PeerError``, until the plugin responds again.
+        While a call is slow, numaplace *probes* the plugin by calling GetDevicePluginOptions. The slow call
+        may continue for as long as the plugin responds to the probes. If the plugin does not respond, it
+        *hangs*: this call and all later calls raise ``PeerError``, until the plugin responds again.
         """
         if self._connection is None or self.trouble:
             raise PeerError(self.trouble, code="UNAVAILABLE")

@@ -1,6 +1,7 @@
 """Runs the queue of pods that the binding gate has announced (``core.steering.queue``).
 
-A pod's *turn* lasts from the response to the gate until a PodResources List shows the pod admitted.
+The *binding gate* is an admission webhook that asks the daemon before a pod is bound to the node. A pod's
+*turn* begins when the daemon allows the binding. It ends when a PodResources List shows the pod as admitted.
 
 The queue is a pure state machine. This module turns changes on the node into events for the queue. It then
 carries out the effects that the queue returns, and publishes the device topology that the queue has chosen.
@@ -207,9 +208,9 @@ class Shell:
             self.send(m.Watched(bound, ended, unannounced, ordered))
 
     def _incoming_pods(self) -> list[Pod]:
-        """Return the pods that need aligned resources, and are bound but not admitted yet.
+        """Return the bound pods that are not admitted yet, and need devices, exclusive CPUs or NUMA memory.
 
-        Pods that this daemon has allowed are left out.
+        Pods whose binding this daemon has allowed are left out.
         """
         model, snapshot = self._controller.probe.model, self._context.snapshot
         allowed = {one.pod.uid for one in self.queue.expected if one.phase >= Phase.ALLOWED}
