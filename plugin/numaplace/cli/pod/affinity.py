@@ -45,8 +45,9 @@ def parser() -> ArgumentParser:
     command = command_parser(
         "affinity",
         "Prints a preferred node affinity for each workload with devices in FILE. Add it to the pod's spec,\n"
-        "and the scheduler prefers nodes that can align the pod. The chart's goal adds it by itself,\n"
-        "except for claim templates, and before Kubernetes 1.36 if the gate is off.",
+        "and the scheduler prefers nodes that can place the pod on as few NUMA nodes as possible.\n"
+        "If the Helm value goal is pack or spread, numaplace adds the affinity itself, except to pods with\n"
+        "claim templates. Before Kubernetes 1.36, that needs numaplace's admission webhook (the gate).",
         epilog="exit codes: 0 printed, 1 no pod requests devices, 2 bad input\n"
         "example: numaplace affinity -f job.yaml --goal spread\n"
         "see also: docs/scheduler.md",
@@ -152,7 +153,10 @@ def _notes(workload: Workload, request: Request, choice: Choice) -> Iterator[str
     if text_at(workload.template_section, "metadata", "annotations", KUEUE_PREFERRED_TOPOLOGY):
         yield "these terms can scatter a gang with a preferred topology: require the topology, or omit them"
     if _has_own_preference(workload):
-        yield "these terms can outvote its own preferences, or hide them from Karpenter, so a goal adds none"
+        yield (
+            "these terms can outvote the pod's own preferences, or hide those from Karpenter, "
+            "so numaplace does not add the terms automatically"
+        )
 
 
 def _has_own_preference(workload: Workload) -> bool:
