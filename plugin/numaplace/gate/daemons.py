@@ -246,9 +246,9 @@ class Daemons:
     async def probe(self, pods_wait: Callable[[], bool]) -> None:
         """Probe the daemons periodically, until cancelled.
 
-        The responses tell the gate which resources each daemon serves. The gate must know them in advance,
-        because it denies the bindings of pods that need these resources while the daemon restarts. A probe
-        also shows when a failing daemon works again.
+        The responses tell this webhook which resources each daemon serves. While a daemon restarts, the
+        webhook denies the bindings of pods that need these resources, so it must know them in advance. A
+        probe also shows when a failing daemon works again.
 
         Each probe also tells the daemon whether pods in the cluster wait for alignment (``pods_wait``, see
         ``gate.waiting``). ``numaplace assess`` can then learn this from any node.

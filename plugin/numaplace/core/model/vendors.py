@@ -196,7 +196,11 @@ KNOWN_PLUGINS: tuple[KnownPlugin, ...] = (
 
 
 class KnownId(NamedTuple):
-    """An id in a known format. ``card`` is empty if the id names no card other than itself."""
+    """A device id in a known format.
+
+    ``card`` is the part of the id that names the device's card, such as ``card0`` in ``card0-3``. It is empty
+    if the format has no such part.
+    """
 
     plugin: KnownPlugin
     format: IdFormat

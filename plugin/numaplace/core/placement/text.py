@@ -91,8 +91,8 @@ def _why_mask(placement: Placement) -> str:
     if choice.rule is Rule.PREFERRED and reasons.near and not (reasons.lacking or reasons.cpu_mask):
         sentence = BEST_MASK[reasons.near].format(chosen)
     elif not others and choice.available_mask == choice.mask and width(choice.mask) == 1:
-        # Either no other device is free, or the Topology Manager has chosen the NUMA node. The call does not
-        # show which of the two is the case.
+        # Either no other device is free, or the Topology Manager has chosen the NUMA node. The kubelet's
+        # GetPreferredAllocation call does not show which of the two is the case.
         sentence = f"the kubelet offered devices of {chosen} only"
     elif not others:
         together = " together" if width(choice.mask) > 1 else ""

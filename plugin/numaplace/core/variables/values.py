@@ -43,6 +43,7 @@ def variables_of(
     """
     if len(gpus) > MAX_DEVICES or not any(gpu.address or gpu.nodes for gpu in gpus):
         return {}
+    # For a *booked* share of a GPU, the plugin's own scheduler chooses the GPU. The id does not identify it.
     if any(gpu.unit is Unit.BOOKED for gpu in gpus):
         return {}
     slices = _by_gpu(gpus)
@@ -70,7 +71,7 @@ def _by_gpu(devices: Iterable[Function]) -> list[list[Function]]:
     """Return one list of devices per GPU, in PCI order. The time slices of a GPU share one list."""
     found: dict[str, list[Function]] = {}
     for device in sorted(devices, key=pci_order):
-        # A program sees each partition as a GPU.
+        # Other parts of a card, such as vGPUs, are not grouped, because a program sees each as a GPU.
         gpu = device.card if device.unit is Unit.TIME_SLICE else device.id
         found.setdefault(f"{device.address} {gpu}", []).append(device)
     return list(found.values())

@@ -240,6 +240,7 @@ def _unpairable(facts: Facts) -> Iterator[Finding]:
     for resource, located in resources.items():
         every = NO_IDS.union(*located.ports.values())
         ids = sorted(every.difference(located.sites, located.switch_ports), key=natural_key)
+        # A *ticket* is a device that gives access to all cards of its resource, so it has no PCI path.
         if not ids or (resource not in facts.scans and located.sharing.unit is Unit.TICKET):
             continue
         count = f"{resource}: {len(ids)} of {counted(len(every), 'device')} cannot be located on the PCI bus"

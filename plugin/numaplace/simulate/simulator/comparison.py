@@ -5,7 +5,8 @@ initial allocations.
 
 The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
 NUMA node (``core.steering``). A *goal* is the chart's name for a strategy: ``pack`` or ``spread``. An
-*enforcement* is the mechanism that applies a strategy (``scenario.records.Enforcement``).
+*enforcement* is the mechanism that applies a strategy (``scenario.records.Enforcement``). The *binding gate*
+is numaplace's webhook, which announces each pod to its node before the pod is bound.
 """
 
 from __future__ import annotations
@@ -96,10 +97,10 @@ class Compared:
 
 
 def settings_for(scenario: Scenario) -> tuple[Setting, ...]:
-    """Return the operator's choices: no numaplace, each goal, the file's own setting, and NRI.
+    """Return the operator's choices: no numaplace, each goal, the scenario's own setting, and NRI.
 
-    Under an aligning Topology Manager policy, a goal steers through the binding gate. Under the policy
-    ``none`` there is nothing to steer, so a goal acts only through GetPreferredAllocation.
+    Under the Topology Manager policy ``none`` there is nothing to steer, so a goal acts only through
+    GetPreferredAllocation. Under any other policy, a goal steers through the binding gate.
     """
     aligns = scenario.kubelet.policy is not PolicyName.NONE
     of_goals = Enforcement.GATE if aligns else Enforcement.PREFERRED
@@ -126,7 +127,7 @@ def all_settings_for(scenario: Scenario) -> tuple[Setting, ...]:
 
 
 def _wanted(scenario: Scenario) -> Strategy:
-    """Return the file's strategy, or else that of the goal ``spread``."""
+    """Return the scenario's strategy. If it has none, return the strategy of the goal ``spread``."""
     strategy = scenario.placement.strategy
     return Strategy.LEAST_ALLOCATED if strategy is Strategy.NONE else strategy
 
@@ -216,8 +217,8 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     is_other_goal = setting.enforcement is Enforcement.GATE and setting.strategy is not _wanted(scenario)
     if setting.enforcement is Enforcement.PREFERRED or is_other_goal:
         # These settings exist to compare strategies. So each setting applies its strategy to all resources,
-        # and drops the per-resource strategies. With the gate, the file's own goal keeps the per-resource
-        # strategies.
+        # and drops the per-resource strategies. The setting that applies the scenario's own strategy through
+        # the binding gate keeps them.
         placement = replace(placement, strategies={})
     if setting.always:
         placement = replace(placement, always=True)

@@ -33,7 +33,8 @@ _ADDRESSES = ("{driver}/parentPciAddr", f"{_STANDARD}/pciBusID", "{driver}/pciAd
 _NUMA_NODES = (f"{_STANDARD}/numaNode", "{driver}/numaNode", "{driver}/numa", "{driver}/numaNodeID",
                "dra.net/numaNode")  # fmt: skip
 
-# Estimates of CPython's memory overhead, rounded up. The estimate for a device includes its ``Card``.
+# Estimates of CPython's memory overhead, rounded up. The estimate for a device includes the record that the
+# module ``cards`` builds for it (``cards.Card``).
 _OBJECT_BYTES, _DEVICE_BYTES, _TEXT_BYTES = 512, 768, 64
 
 _TEXT = r"""(?:"[^"\\]*"|'[^'\\]*')"""

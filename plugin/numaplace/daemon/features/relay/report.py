@@ -123,6 +123,7 @@ class RelayReport:
         self.over(resource, VendorProblem.MALFORMED)
 
     def parked(self, resource: ResourceName, endpoint: str, reason: str, *, new: bool) -> None:
+        """Report a *parked* plugin: numaplace keeps its registration, but does not use the plugin for now."""
         # The plugin can choose any name, so the name must not become a metric label.
         self._metrics.vendor_registered(None, VendorRegistrationResult.PARKED)
         if new and not self._lines.take(self._clock()):

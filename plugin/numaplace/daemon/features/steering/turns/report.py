@@ -34,7 +34,10 @@ STEERED = "NUMASteered"
 NOT_STEERED = "NUMANotSteered"
 REMINDER_BURST = 10
 REMINDER_SECONDS = 30.0
-"""A namespace gets ``REMINDER_BURST`` ``NUMANotSteered`` Events at once, and then one in each interval."""
+"""The rate limit for ``NUMANotSteered`` Events.
+
+A namespace can get a burst of ``REMINDER_BURST`` Events. After that, it gets one every ``REMINDER_SECONDS``.
+"""
 
 DENIED_SECONDS = 30.0
 """How long a pod stays in ``GateUse.denied_pods`` after the gate has last denied its binding.
