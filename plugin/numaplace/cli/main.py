@@ -45,7 +45,7 @@ BY_TASK = {
     },
     "Set it up": {
         "assess": Command(
-            "numaplace.cli.fleet.assess.command", "estimate what numaplace would gain, and print the values"
+            "numaplace.cli.fleet.assess.command", "estimate what numaplace would gain, and print chart values"
         ),
         "doctor": Command("numaplace.cli.health.doctor", "check this node for problems and suggest fixes"),
         "config": Command(
