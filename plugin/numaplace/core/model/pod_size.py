@@ -20,9 +20,9 @@ It allows about 100 names. The limit exists because each name slows down the cho
 
 LARGE_POD_BYTES = 32 * 1024
 BUDGET_BYTES = 12 * 1024 * 1024
-"""The memory for pod specs. It is granted twice: to pods above ``LARGE_POD_BYTES``, and to the other pods.
+"""The memory limit for each of two groups of pod specs: those above ``LARGE_POD_BYTES``, and all others.
 
-So a few large pods cannot displace the ordinary pods.
+The groups are counted separately, so that a few large pods cannot displace the ordinary pods.
 """
 
 # The memory that CPython needs for each of these objects, rounded up.

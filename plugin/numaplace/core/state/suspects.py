@@ -38,7 +38,8 @@ def narrowed(ledger: GrantLedger, change: ListChange, specs: Callable[[], Specs]
 
 
 def _suspects(grant: Grant, ledger: GrantLedger, *, change: ListChange, specs: Specs) -> frozenset[PodKey]:
-    # A new pod may have the name of an admitted one.
+    # Pods that were admitted before the grant cannot have received it. But a new pod may have the name of
+    # such a pod, so the pods that the List shows as new or recreated are considered too.
     new = change.pods.added | change.pods.emptied
     return frozenset(
         key

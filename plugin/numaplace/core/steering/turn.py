@@ -352,7 +352,10 @@ class _SteeredAdmission:
         )
 
     def _device_hints(self, container: Container | None, withheld: Withheld) -> Hints:
-        """Return the device manager's hints under a withheld set. The model keeps its true topology."""
+        """Return the hints that the device manager would give if these NUMA nodes were withheld.
+
+        The model has its true topology again afterwards.
+        """
         provider, devices = self.model.kubelet.devices, self.model.devices
         changed = withheld.keys() & self._hardware.keys()
         for name in changed:

@@ -93,7 +93,7 @@ def _without_reasons(seen: Steering, *reasons: Reason) -> Steering:
 
 
 def _blocked(facts: Facts) -> Finding | None:
-    """Return a ``problem`` that lists the settings that the strategy lacks, or ``None`` if it lacks none."""
+    """Return a ``problem`` if the configuration lacks settings that steering needs, otherwise ``None``."""
     config, policy = facts.config, facts.policy
     if policy in ("", PolicyName.NONE):
         return None

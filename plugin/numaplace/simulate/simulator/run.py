@@ -269,8 +269,10 @@ def _decided(result: ContainerResult, decision: Decision, everywhere: int) -> Co
 def _placed(result: ContainerResult) -> ContainerResult:
     """Return the result with the candidates and the deciding rule of numaplace's own choice of devices.
 
-    This is used if the Topology Manager made no decision. The details come from the container's first
-    GetPreferredAllocation call in which a rule decided.
+    A *rule* names the reason why one set of NUMA nodes won (``core.topology_manager.compare.Rule``).
+
+    This function is used if the Topology Manager made no decision. The details come from the container's
+    first GetPreferredAllocation call in which a rule decided.
     """
     for placement in result.placements.values():
         choice = placement.choice

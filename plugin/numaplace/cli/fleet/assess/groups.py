@@ -43,7 +43,7 @@ class Group:
     - ``whole_gpus`` is true if a node has several unshared GPUs. Packing small pods together then keeps
       neighbouring GPUs free for large pods.
     - ``ignores_sockets`` is true if a node has a strategy and needs ``preferClosestNUMANodes``, but that
-      setting is off.
+      option is off.
     - ``flat_bus`` is true if a node hides which NICs of a NUMA node are near a GPU.
     - ``unsteered`` has the nodes on which an operator has to act, because steering (``core.steering``) is off
       there for some or all pods.

@@ -67,5 +67,6 @@ class FleetAlignment:
             return sys.maxsize
         numa_nodes = needs[0][0].capacity
         if not any(all(stock.capacity[numa] >= amount for stock, amount in needs) for numa in numa_nodes):
-            return 1  # The request spans NUMA nodes, which only the model can judge.
+            # The request needs several NUMA nodes. Count one pod, which ``slots`` checks by simulation.
+            return 1
         return sum(min(stock.free[numa] // amount for stock, amount in needs) for numa in numa_nodes)

@@ -5,7 +5,8 @@ does not show.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
 NUMA nodes. That is called *steering*, and a resource is *steerable* if numaplace may do so for its devices.
-Without the *gate*, a webhook that announces each pod, the next pod is unknown (``core.steering``).
+The *gate* is a webhook that announces each pod. Without it, numaplace does not know which pod comes next
+(``core.steering``).
 """
 
 from __future__ import annotations
