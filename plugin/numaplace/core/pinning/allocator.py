@@ -35,7 +35,11 @@ from numaplace.util.errors import InputError
 NO_MEMORY = MachineMemory({})
 
 MOST_NUMA_NODES = 10
-"""All sets of NUMA nodes are compared while the runtime waits, so each further node doubles the work."""
+"""The most NUMA nodes that allocation supports.
+
+The container runtime waits while numaplace compares all sets of NUMA nodes. Each further NUMA node doubles
+that work.
+"""
 
 MEMORY_KEPT = 0.05
 """The share of each NUMA node's memory that is not given to containers: the kernel needs some."""
@@ -51,7 +55,8 @@ class HostLimits:
     """Restrictions that the host puts on pods.
 
     ``excluded`` CPUs are online but outside the pods' cgroup. The kernel balances no load on ``isolated``
-    CPUs, so they are for exclusive use only. ``gpu_memory_nodes`` are part of every ``cpuset.mems``.
+    CPUs, so they are for exclusive use only. ``gpu_memory_nodes`` are the NUMA nodes that may hold the memory
+    of GPUs. They are part of every ``cpuset.mems``, because CUDA does not start without them.
     """
 
     offline: frozenset[int] = frozenset()
@@ -68,8 +73,9 @@ class Allocator:
     """A node's CPU and memory policies, with the CPUs that they may use. Create it with ``allocator_for``.
 
     ``usable_bits`` are the CPUs that pods can run on. ``shared_bits`` is the shared pool while no container
-    has exclusive CPUs. ``kept_bits`` are CPUs of that pool that are never assigned. ``all_mems`` is the
-    ``cpuset.mems`` of a container whose memory is no longer bound.
+    has exclusive CPUs. ``kept_bits`` are CPUs of that pool that are never assigned. ``all_mems`` lists all
+    NUMA nodes. It becomes the ``cpuset.mems`` of a container whose memory is no longer limited to some of
+    them.
     """
 
     topology: NumaTopology

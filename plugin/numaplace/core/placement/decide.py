@@ -91,7 +91,8 @@ def decide(
     """
     if advance is not None and advance.is_for(request):
         return Decided(advance.placement)
-    # Count the devices of the pod's other containers that will be used together with these.
+    # Include the devices of the pod's other containers, if they will be used together with the requested
+    # devices (``team``, ``reuse``).
     request = with_reused(with_reusing_containers(with_team(request, node), node), node)
     leading = upcoming_request(request, node, vendors_leader(request, node))
     if leading and _is_size_of_one_container(leading):

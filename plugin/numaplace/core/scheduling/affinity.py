@@ -1,6 +1,7 @@
 """Builds the preferred node affinity that matches a Node's fit labels.
 
-The *fit labels* say which requests a Node can still align (see ``keys``). The affinity has two parts.
+The *fit labels* say which requests a Node can still *align*, that is, place on no more NUMA nodes than they
+need (see ``keys``). A pod that gets more NUMA nodes than it needs is *split*. The affinity has two parts.
 
 *Avoid.* Every node gets ``FITS`` points, unless its labels show that it would split or reject the pod. A node
 without labels gets these points too, so it ranks like an empty node, and the scheduler's other scores decide.

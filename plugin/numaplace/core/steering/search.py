@@ -7,11 +7,13 @@ request's resources, and repeats. The search never withholds a NUMA node on whic
 resource. Each step adds one (resource, NUMA node) pair, which bounds the work. If no pair can be added, no
 set exists.
 
-This greedy search misses no smaller set. The kubelet picks the first NUMA mask that all resources prefer, and
-withholding only removes masks, so each wrong mask that the kubelet picks has to be removed. However,
-withholding can turn a mask with more NUMA nodes into a preferred mask. If that harms a request, the search
-makes one more attempt, in which it withholds every pair that no request needs. If that fails too, it gives
-up.
+Although the search is greedy, it does not overlook a smaller set that would work. The kubelet picks the first
+NUMA mask that all resources prefer, and withholding only removes masks. So any set that works must remove
+each wrong mask that the kubelet picks.
+
+However, withholding can turn a mask with more NUMA nodes into a preferred mask. If that harms a request, the
+search makes one more attempt, in which it withholds every pair that no request needs. If that fails too, it
+gives up.
 
 Finally, the search removes the pairs that are not needed, so that no subset of the result would work.
 """
@@ -64,7 +66,8 @@ class Search:
     Each request in ``units`` gets one decision of the Topology Manager (``Request.units``). ``forecast``
     predicts these decisions for the current state. ``others`` predict them for the node's other possible
     states, in which no request may be harmed either. The NUMA nodes in ``kept`` keep their true topology.
-    Pairs in ``preferring`` are withheld first, because an unchanged device list need not be sent.
+    ``preferring`` is the withheld set that is already published. The search tries its pairs first, because an
+    unchanged device list need not be sent.
     """
 
     def __init__(

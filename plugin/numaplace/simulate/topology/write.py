@@ -31,7 +31,8 @@ class TopologyScenario:
     """A scenario in two forms: ``document`` has its plain YAML values, and ``parsed`` is ready to simulate.
 
     ``parsed.notes`` state the assumptions. If pods request NICs as well as GPUs, ``without_nics`` is the same
-    scenario without the requests for NICs.
+    scenario without the requests for NICs. ``story`` describes the pods in a sentence. ``goal`` is the Helm
+    chart's name for the placement strategy: ``pack`` or ``spread``.
     """
 
     title: str

@@ -55,7 +55,8 @@ class LabelTimes:
 
     ``write`` is the shortest pause between two writes, and ``compute`` is the shortest pause between two
     computations. The Node is read about every ``verify`` seconds, to undo changes by other clients.
-    ``remove`` limits how long removing the labels may delay a shutdown or handover.
+    ``remove`` limits how long removing the labels may delay a shutdown, or the handover of the node to a new
+    daemon (``daemon.handover``).
     """
 
     write: float = 1.0
