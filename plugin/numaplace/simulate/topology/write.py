@@ -66,7 +66,10 @@ def scenario_of(hardware: Hardware, *, source: str) -> TopologyScenario:
     if len(hardware.nodes) > 2 and not node["distances"]:
         notes.append("Assuming equal distances between the NUMA nodes.")
     if unlocated := [device.id for device in devices if device.numa is None]:
-        notes.append(f"The NUMA node of {listed(unlocated)} is unknown: such devices never count as split.")
+        notes.append(
+            f"The NUMA node of {listed(unlocated)} is unknown: such devices never make a container count as "
+            "split across NUMA nodes."
+        )
     parsed = parse_scenario(yaml_text(document), source=f"the scenario of {source}")
     gpus = len(hardware.of_kind(DeviceKind.GPU))
     title = (
