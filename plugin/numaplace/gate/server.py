@@ -35,10 +35,11 @@ The Volcano scheduler copies the annotations of a pod, which may have 256 KiB, i
 
 SMALL_REVIEW_BYTES, LARGE_REVIEWS_AT_ONCE = 64 * 1024, 8
 MAX_CONNECTIONS, MAX_IN_REVIEW = 128, 192
-"""The limits on ordinary connections, and on further connections whose review is in progress.
+"""The limits on open connections.
 
-The API server uses one connection for each binding in flight. With TLS, each connection takes up to 0.4 MiB
-of memory.
+Up to ``MAX_IN_REVIEW`` connections whose review is in progress do not count towards ``MAX_CONNECTIONS``. The
+API server uses one connection for each binding in flight. With TLS, each connection takes up to 0.4 MiB of
+memory.
 """
 
 TAKEN_AT_ONCE = 16

@@ -86,8 +86,8 @@ class ClaimTemplates:
     def claimed_by(self, workload: Workload) -> Claimed:
         """Count the devices that the workload's claims request.
 
-        A request is counted only if any free devices of its DeviceClass satisfy it. For example, a request
-        with selectors is not counted, and neither are the requests of a claim with constraints.
+        A request is counted only if it does not matter which devices of its DeviceClass it gets. For example,
+        a request with selectors is not counted, and neither are the requests of a claim with constraints.
         """
         claimed = Claimed()
         for entry in items_at(workload.template_section, "spec", "resourceClaims"):

@@ -2,9 +2,9 @@
 
 A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
 *Steering* (``core.steering``) tries many such sets, to find one under which the kubelet picks the NUMA nodes
-that the strategy prefers. This module gives the same results as the *plain prediction*, ``predict``. That
-function runs Python ports of the kubelet's resource managers, and is much slower. A *mask* is a set of NUMA
-nodes, with one bit for each.
+that the configured *strategy*, such as ``most-allocated``, prefers. This module gives the same results as the
+*plain prediction*, ``predict``. That function runs Python reimplementations of the kubelet's resource
+managers, and is much slower. A *mask* is a set of NUMA nodes, with one bit for each.
 
 Two shortcuts give the speed. The hints for CPUs and memory do not depend on the withheld set, so they are
 computed once per request. And if some mask is preferred by all resources, the best hint follows from the

@@ -113,8 +113,8 @@ def _of_placement(scenario: Scenario) -> Iterator[tuple[str, str, str]]:
     if scenario.enforcement is Enforcement.NRI:
         for name, why in _cpu_options(placement.cpu_options, machine):
             yield "nri.policyOptions", name, why
-    # Every value of ``goal`` turns ``preferClosestNUMANodes`` on. So the note about missing distances is
-    # given only if the file sets that key explicitly.
+    # Setting the Helm value ``goal`` also turns ``preferClosestNUMANodes`` on. So the note about missing
+    # distances is given only if the scenario sets ``preferClosestNUMANodes`` explicitly.
     if scenario.states_closest and placement.prefer_closest and not machine.distances:
         yield "preferClosestNUMANodes", "true", _NO_DISTANCES
     for name, why in _missing(placement.weights, machine):

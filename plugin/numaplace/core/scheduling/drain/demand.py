@@ -58,7 +58,10 @@ class Demand:
         self._limits = self._limits_without(())
 
     def has_room_on(self, name: str, alignment: Alignment) -> bool:
-        """Return whether a node that can align the request could take its pod now."""
+        """Return whether the node meets all of these requirements now, without any eviction.
+
+        The caller must already know that the node can align ``request`` by NUMA node.
+        """
         node = self._cluster.nodes.get(name)
         if node is None:  # Without a Node object, trust the daemon's report.
             return True

@@ -1,4 +1,8 @@
-"""Derives pod specs for the runtime's containers, from the known spec or from their cgroup settings."""
+"""Derives pod specs for the containers that the container runtime reports.
+
+A pod's *known spec* is the spec that numaplace has read from the kubelet or the API server (``Specs``).
+Without one, the spec is derived from the container's cgroup settings.
+"""
 
 from __future__ import annotations
 

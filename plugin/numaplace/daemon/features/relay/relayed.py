@@ -348,9 +348,9 @@ class RelayedResource:
         if self.away:
             now = self._clock()
             await self._wait(found, self._grace.admission_wait(now) if admission else self._grace.left(now))
-        # An admission blocks the kubelet's main loop, which also restarts the plugin's container. That is why
-        # the wait above is short. A plugin that already listens needs no restart, so here an admission may
-        # wait for the whole grace period.
+        # An admission blocks the kubelet's main loop, so the kubelet cannot restart the plugin's container
+        # meanwhile. That is why the wait above is short. A plugin that already listens needs no restart, so
+        # here an admission may wait for the whole grace period.
         await self._wait(lambda: found() or not self._starting or None, self._grace.left(self._clock()))
         if self._current is None or self._current.ended:
             away = f"its device plugin has been unavailable for {self.for_seconds:.1f} s: {self.reason}"

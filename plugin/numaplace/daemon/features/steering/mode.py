@@ -1,9 +1,10 @@
 """The interface between the steering controller and its two modes, ``Turns`` and ``Guessing``.
 
 The *binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound. With the
-gate, ``Turns`` steers each announced pod. Without it, ``Guessing`` has to suit every pod that may arrive.
-Both *withhold* topology: they publish some free devices without their NUMA nodes, so that the kubelet chooses
-other NUMA nodes (``core.steering``). With *true topology*, nothing is withheld.
+gate, ``Turns`` steers each announced pod. Without it, ``Guessing`` does not know the next pod, so its
+decision must suit every pod that may arrive. Both *withhold* topology: they publish some free devices without
+their NUMA nodes, so that the kubelet chooses other NUMA nodes (``core.steering``). With *true topology*,
+nothing is withheld.
 """
 
 from __future__ import annotations
@@ -81,7 +82,10 @@ class Mode(ABC):
 
     @abstractmethod
     def without_steering(self, granted: Granted) -> WithoutSteering | None:
-        """Return where the devices would be without steering; ``None`` unless that is on other NUMA nodes."""
+        """Return the NUMA nodes that the kubelet would have chosen without steering.
+
+        The result is ``None`` unless steering is known to have changed that choice.
+        """
 
     @property
     def requests_source(self) -> str:
@@ -109,7 +113,7 @@ class Mode(ABC):
 
     @property
     def awaited_pods_bound(self) -> bool:
-        """Whether the API server now shows all pods as bound whose binding this mode was waiting for.
+        """Whether this mode waits for pods to be bound, and the API server now shows all of them as bound.
 
         ``pods_changed`` must then be called without delay.
         """
