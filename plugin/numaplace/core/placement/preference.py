@@ -1,12 +1,13 @@
 """The order of preference among the available devices of a GetPreferredAllocation call.
 
-Each criterion only breaks the ties of those before it, and one that no choice meets is ignored. The table in
-docs/internals/placement.md has the same rows, and a worked example.
+Each criterion only breaks the ties that the earlier criteria leave. If no choice of devices meets a
+criterion, that criterion is ignored. docs/internals/placement.md has the same list, and a worked example.
 
 A container's *leading* devices are its GPUs, or its NICs if it has no GPUs. They go through the whole list:
 ``together`` and the Topology Manager's comparison choose their NUMA nodes, then ``pick`` ranks the devices on
-those, and ``matching`` takes the best ones in that order. NICs that *follow* GPUs are matched on all NUMA
-nodes, so the criteria for NUMA nodes only break their remaining ties.
+those, and ``matching`` takes the best ones in that order. If the container has GPUs, its NICs *follow* them:
+the NICs are chosen near the GPUs, and may come from any NUMA node. For these NICs, the criteria for NUMA
+nodes only break the remaining ties.
 
 A *pair* is a GPU with a NIC, and a *port* is a NIC's link, which all VFs of a PF share. ``together`` and
 ``matching`` compare in the order of this enumeration. Each entry names its module.
@@ -52,9 +53,11 @@ class Criterion(IntEnum):
     This applies only if the machine's NUMA nodes differ in their number of GPUs.
     """
     STRATEGY = auto()
-    """As in KEP-6007, the closest NUMA nodes win if so configured, then the score, then the ids (``place``).
+    """The NUMA nodes are the fullest or the emptiest, by strategy, as KEP-6007 scores them (``place``).
 
-    Under ``most-allocated``, the fewest free devices and then the links come before the lowest ids.
+    With ``preferClosestNUMANodes``, the distance between the NUMA nodes counts before the score. Under
+    ``most-allocated``, the NUMA nodes with the fewest free devices win a tie. Next, those win that keep the
+    most links between GPUs, such as NVLinks, intact. Under any strategy, the lowest ids break the last tie.
     """
 
     GPUS_WITHOUT_A_NIC = auto()

@@ -12,10 +12,10 @@ KUEUE_POD_SET_LABEL = "kueue.x-k8s.io/podset"
 KUEUE_PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
 """This annotation asks Kueue to keep a group of pods (a *gang*) together, for example in one rack.
 
-It is only a preference, and even numaplace's *avoid* terms can defeat it. Those are the node affinity terms
-that keep a pod off nodes that cannot align it (``affinity``). Kueue ranks racks by the sum of their nodes'
-scores. If the best rack cannot hold the gang, Kueue gives up the preferred topology
-(``findLevelWithFitDomains``).
+It is only a preference, and the pods' preferred node affinity can override it. That includes numaplace's
+*avoid* terms, which only keep a pod off nodes that cannot align it (``affinity``). Kueue ranks racks by the
+sum of their nodes' affinity scores. If the best rack cannot hold the gang, Kueue gives up the preferred
+topology (``findLevelWithFitDomains``).
 
 For example, a gang has four pods with 2 GPUs each. Two racks each have two nodes with 2 free GPUs, and a
 third rack has one empty node. The first two racks outrank the third, so the gang is spread over both. For a

@@ -4,8 +4,8 @@ The cabling is unknown, so each resource counts as a network of its own. *Rails*
 together form one network. Resources count as rails if each has a single card, and if their names differ only
 in numbers or in a final letter. Examples are ``rail0`` and ``rail1``, or ``ib_a`` and ``ib_b``. The names are
 needed because the PCI tree does not show whether two cards are on the same network, or whether one is for
-compute traffic and the other for storage. If rails are not recognised, the only effect is that each GPU's
-list of NICs is longer.
+compute traffic and the other for storage. If rails are not recognised, the only effect is that the
+``NUMAPLACE_GPU_NIC_*`` variables list more NICs for each GPU (docs/variables.md).
 """
 
 from __future__ import annotations

@@ -2,7 +2,8 @@
 
 ``placement`` holds numaplace's settings. It accepts the top-level keys of the daemon's configuration that
 affect placement, such as ``strategy``. At the same level, it accepts the keys that the daemon's configuration
-nests under ``placement``.
+nests under ``placement``. The key ``goal`` is the Helm chart's preset of these settings, ``pack`` or
+``spread``. The key ``enforcement`` names the mechanism that applies the strategy (``records.Enforcement``).
 
 ``allocated`` lists the resources that are already in use when the scenario starts.
 """

@@ -4,11 +4,13 @@ If all pods have the same request, each NUMA node has a fixed number of *slots*.
 pod takes exactly one slot wherever it goes. Placement then cannot change how many pods fit, unless a pod or a
 device spans NUMA nodes.
 
-With several requests, a small pod on an empty NUMA node may take a large pod's slot, and looking one pod
-ahead does not prevent such rejections. Different requests are interchangeable only if they all need the same
-amount of one resource, and no other resource runs out before it, whichever mix of pods arrives. That resource
-then determines the number of slots. For example, pods with one GPU and either two or four CPUs are
-interchangeable if each NUMA node has at least four CPUs for each of its GPUs.
+With several requests, a small pod on an empty NUMA node may take a large pod's slot. The kubelet may then
+reject a large pod later. Predicting only the next pod's admission does not prevent that rejection.
+
+Different requests are interchangeable only if they all need the same amount of one resource, and no other
+resource runs out before it, whichever mix of pods arrives. That resource then determines the number of slots.
+For example, pods with one GPU and either two or four CPUs are interchangeable if each NUMA node has at least
+four CPUs for each of its GPUs.
 
 A *unit* is the part of a request that gets one decision of the Topology Manager: a container, or the whole
 pod under the scope ``pod``.

@@ -144,8 +144,8 @@ class Planner:
             return turn.prediction.reason, turn.prediction.cause
         if cause := self._precedent_for(pod, turn, state):
             return TOPOLOGY_AFFINITY_ERROR, cause
-        # A strict placement.policy rejects in GetPreferredAllocation, so it only affects pods with our
-        # devices.
+        # A strict placement.policy rejects in GetPreferredAllocation, so it only affects pods that request
+        # a resource that numaplace publishes.
         if grants_of(pod.in_order, self._controller.probe.model) and (cause := self._context.rejection(pod)):
             return UNEXPECTED_ADMISSION_ERROR, cause
         return None
@@ -154,7 +154,8 @@ class Planner:
         if isinstance(state, StateUnknown):
             return ""
         cause = self.precedents.cause_for(pod, turn, state)
-        # A model that is wrong about the kubelet may also miss a change of its state.
+        # A *precedent* is an equal pod that the kubelet has just rejected (``core.steering.precedent``).
+        # Ignore it if the model has proved wrong, because the kubelet's state may then have changed unseen.
         return "" if cause and self.contradiction.check() else cause
 
 
