@@ -32,9 +32,10 @@ WARM_UP = 100
 ORDERS = tuple(permutations(("direct", "hop", "relay")))
 SETTLE_SECONDS = 0.001
 """Before each call: the relay notes a grant after its response, which would delay the next peer's call."""
-LIST_CHANGES, LIST_ROUNDS = 150, 3
-PAUSE_SECONDS = 0.06
-"""Between two changes of the list: the relay reads 20 a second of one vendor in the long run."""
+LIST_CHANGES, LIST_ROUNDS = 1500, 3
+"""A round's p99 is its sixth-slowest change. With 100 changes or fewer, one disturbance would decide it."""
+PAUSE_SECONDS = 0.03
+"""Before each change. The relay gets every other change, and reads at most 20 lists a second of a vendor."""
 
 
 @dataclass(frozen=True, slots=True)
