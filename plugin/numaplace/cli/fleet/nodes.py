@@ -75,6 +75,8 @@ def _resources(node: FleetNode) -> Iterator[dict[str, Any]]:
 
 def _strategy(state: State, name: ResourceName, *, has_topology: bool) -> str | None:
     """Return the strategy that places the resource, or ``None`` if numaplace does not place it."""
+    # With numaplace's binding webhook (the gate), a pod can request a placeholder device (the marker).
+    # Through that device, numaplace decides the NUMA node of all resources that the kubelet aligns.
     aligned = state.gated and MARKER in state.served and state.policy not in (None, PolicyName.NONE)
     pinned = state.nri and not is_extended_resource(name) and name not in state.claimed
     placed = name in state.served or (has_topology and (aligned or pinned))

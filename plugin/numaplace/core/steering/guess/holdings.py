@@ -66,7 +66,7 @@ def possible_holdings(
     """Return the possible holdings after a grant of ``ids``, likeliest first. There is at least one.
 
     The snapshot must already count the grant. ``possible_pods`` are the pods that may have requested the
-    resource (``AdmissionLog.admission_for``), as they were listed before the grant.
+    resource (``AdmissionLog.admission_for``), as PodResources listed them before the grant.
     """
     granted = {resource: _by_mask(snapshot, resource, frozenset(ids))}
     mask = 0
@@ -213,9 +213,11 @@ def may_have_more_containers(node: KubeletModel, possible_pods: Iterable[PodUse]
     """Return whether further containers of the pod may be admitted with the same NUMA affinity.
 
     Under the scope ``pod``, one affinity is fixed for all containers. Until they all have their devices,
-    every device that they may get must keep its topology. Init containers are not listed, but later
-    containers reuse their devices. ``possible_pods`` are the pods that may have caused the call. If there are
-    none, the pod is unknown, and may have more containers.
+    every device that they may get must keep its topology. PodResources does not list init containers. They
+    need not be counted, because later containers reuse their devices.
+
+    ``possible_pods`` are the pods that may have caused the call. If there are none, the pod is unknown, and
+    may have more containers.
     """
     entries = tuple(possible_pods)
     return node.scope is Scope.POD and (not entries or any(len(pod.containers) > 1 for pod in entries))
