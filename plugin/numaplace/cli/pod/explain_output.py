@@ -33,7 +33,9 @@ RULES = {
     Rule.ONLY_CANDIDATE: "the only choice",
     Rule.EMPTY: "the other candidate has no NUMA node",
     Rule.PREFERRED: "preferred beats not preferred",
-    Rule.BEST_NON_PREFERRED: "no candidate is preferred; as wide as the most demanding resource needs",
+    Rule.BEST_NON_PREFERRED: (
+        "no candidate is preferred, so the winner has as many NUMA nodes as the most demanding resource needs"
+    ),
     Rule.SAME_MASK: "the same NUMA nodes",
     Rule.NARROWEST: "fewer NUMA nodes",
     Rule.CLOSEST: "closer NUMA nodes",
