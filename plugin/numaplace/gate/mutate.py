@@ -10,7 +10,8 @@ The *gate* is the server of these webhooks. They add two things to a pod:
 A patch depends only on the pod and the request's path. An AdmissionReview does not contain the labels of the
 pod's namespace. So the chart's ``gate-mutating-webhook.yaml`` has one webhook for each kind of affinity that
 a namespace can choose by label, and each webhook has its own path. For example, ``/affinity/pack/avoid`` is
-called if the chart's value ``goal`` is ``pack``, and the namespace's label selects ``Choice.AVOID``.
+called if the chart's value ``goal`` is ``pack``, and the namespace has the label
+``numaplace.io/affinity=avoid``. ``core.scheduling.choice`` explains the kinds *pack* and *avoid*.
 
 If the API server cannot apply a patch, the pod's creation fails, even with ``failurePolicy: Ignore``. So a
 patch creates each missing parent object, and removes only entries that the review shows.

@@ -130,8 +130,8 @@ def rejection_cause(node: NodeView, request: Amounts) -> Cause | None:
 def _room(node: NodeView, judge: _Judge, now: Snapshot, *, but: Collection[PodKey]) -> Room:
     if mask := judge.mask(now):
         return Room(mask)
-    # Build a new view for the empty node. Merely removing the pods would leave the devices in use that were
-    # just allocated, and that PodResources does not list yet.
+    # Build a new view for the empty node. Removing the pods is not enough: a device that was just allocated
+    # would stay in use, because PodResources does not list it for any pod yet.
     empty = NodeView.of(node.topology, node.allocatable, devices=node.devices, located=node.located)
     if not judge.compare_with(empty.snapshot):
         return Room(0, problem=f"its policy ({judge.policy}) rejects this even on the empty node")
@@ -210,7 +210,7 @@ class _Judge:
 
     @property
     def spreads(self) -> bool:
-        """Whether even the empty node has no NUMA nodes that all resources prefer."""
+        """Whether the request's resources prefer different NUMA nodes even on the empty node."""
         return self._best is not None
 
     def compare_with(self, empty: Snapshot) -> bool:

@@ -48,8 +48,9 @@ Kinds = Mapping[ResourceName, DeviceKind]
 _USUAL_CARDS = 8
 """The most accelerator cards that a machine usually has.
 
-The RDMA shared plugin uses the ids 0, 1, 2 and so on. Up to this many such ids could also be another plugin's
-accelerators, so they are not enough to identify the RDMA shared plugin.
+The RDMA shared plugin uses the ids 0, 1, 2 and so on, but another plugin may number its accelerators in the
+same way. So such ids point to the RDMA shared plugin only if there are more than this many, or if the
+resource's name suggests a NIC.
 """
 
 

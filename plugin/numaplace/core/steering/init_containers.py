@@ -6,8 +6,8 @@ separately. A later container reuses the init container's exclusive CPUs and dev
 same NUMA node (``generateCPUTopologyHints``, ``generateDeviceTopologyHints``).
 
 A container without real devices can be steered only if it requests the *marker*, a placeholder device.
-Ordinary init containers are not given the marker. So the kubelet puts an init container without real devices
-on the lowest-numbered NUMA node that has room, and the later container follows.
+An init container is not given the marker, unless it is a sidecar. So the kubelet puts an init container
+without real devices on the lowest-numbered NUMA node that has room, and the later container follows.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from numaplace.core.prediction.model import KubeletModel
 def deciding_init_container(
     node: KubeletModel, pod: Pod, *, devices: Collection[ResourceName]
 ) -> Container | None:
-    """Return the pod's first init container that decides its NUMA node and cannot be steered.
+    """Return the first init container that decides the pod's NUMA node and cannot be steered.
 
     ``devices`` names the device resources that have NUMA nodes.
     """

@@ -1,7 +1,8 @@
 """The daemon's side of the watchdog: starts the process, and sends it heartbeats.
 
-Usually the watchdog is the daemon's child, and the daemon keeps its process id. But the kernel ignores a
-SIGKILL for PID 1 that comes from its own PID namespace, so in a container the two change places:
+The *watchdog* (``program``) kills the daemon if the heartbeats stop. Usually it is the daemon's child. But a
+process cannot kill PID 1 of its own PID namespace. So in a container, the watchdog becomes PID 1,
+and the daemon continues as its child:
 
     systemd, a shell:   daemon ──> watchdog
     a container:        watchdog (PID 1; forwards signals and the exit code) ──> daemon

@@ -3,9 +3,9 @@
 The *withheld set* names the NUMA nodes whose free devices are published without topology, so that the kubelet
 picks other NUMA nodes. ``core.steering`` explains this *steering*, and the *binding gate*.
 
-- **In Allocate** the set for the next admission is computed and sent before the response, because the kubelet
-  admits the next pod right after it. The computation needs a PodResources List that was requested after the
-  kubelet's call.
+- **In Allocate**, the daemon computes and publishes the set for the next admission before it responds,
+  because the kubelet admits the next pod right after the response. The computation needs a PodResources List
+  that was requested after the kubelet's call.
 - **At rest**, that is, when a List shows that no pod is under admission, the set is updated for changes that
   cause no Allocate call: a pod without numaplace's devices has arrived, a pod was deleted, or a device has
   become unhealthy.
