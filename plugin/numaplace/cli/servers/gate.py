@@ -3,6 +3,9 @@
 Together they are called the *binding gate* (``numaplace.gate``). Before a pod is bound to a node, the gate
 tells that node's daemon about the pod. The gate can also add a node affinity to new pods, and a request for
 the *marker*, a placeholder device (``core.model.names.MARKER``).
+
+The gate can *deny* a pod's binding, for example if the kubelet would reject the pod. The pod then stays
+Pending, and the scheduler tries again (``gate.denials``).
 """
 
 from __future__ import annotations

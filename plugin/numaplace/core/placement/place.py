@@ -171,8 +171,8 @@ class _Placer:
         requester = request.requester
         if role.required:
             # ``search.worth`` rates how near the followers can be to the leaders. That one number covers all
-            # criteria from GPUDIRECT_REACH to SAME_SWITCH. It already considers the followers on every NUMA
-            # node, so the followers are removed from the container's other needs below.
+            # criteria from GPUDIRECT_REACH to SAME_SWITCH (module ``preference``). It already considers the
+            # followers on every NUMA node, so they are removed from the container's other needs below.
             extra_criteria[Criterion.GPUDIRECT_REACH] = (
                 purpose,
                 lambda mask: (is_subset(mask, request.strict_mask), search.worth(mask)),
@@ -199,7 +199,7 @@ class _Placer:
         return self.placement(choice, Picked(ids, NO_IDS if same_port.issubset(ids) else same_port, purpose))
 
     def _runners_up(self, choice: MaskChoice, favored: Sequence[DeviceId]) -> list[DeviceId]:
-        """Rank the devices of the chosen NUMA nodes that are not ``favored``.
+        """Rank the devices of the chosen NUMA nodes that ``pick`` did not take (it took ``favored``).
 
         One of these devices may be nearer to the followers than a favored device is.
         """

@@ -2,6 +2,10 @@
 
 A policy is *aligning* if it is not ``none``. The kubelet then chooses the NUMA nodes, so the strategy can act
 only through *steering*, which influences the kubelet's choice (``core.steering``).
+
+The *gate* is a webhook that announces each pod to the daemon, so steering then needs no declared requests. It
+is in use if ``gate.serviceAccount`` is set. With ``gate.marker``, the daemon serves a placeholder device,
+through which it can steer containers that have no real devices.
 """
 
 from __future__ import annotations

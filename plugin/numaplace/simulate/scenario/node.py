@@ -47,7 +47,10 @@ _SIZE = replace(SIZE, allowed="a size such as 32Gi, or 32768 MB as numactl print
 
 
 def read_machine(keys: Keys) -> tuple[Machine, tuple[str, ...]]:
-    """Return the machine, and a note for each resource that has a ``pciPath`` but no known ``kind``."""
+    """Return the machine, and a note for each resource that has a ``pciPath`` but no known ``kind``.
+
+    Such a resource forms no *pairs*: GPUs and NICs that are placed near each other (``core.model.pairs``).
+    """
     nodes = _read_numa_nodes(keys)
     distances = _read_distances(keys, len(nodes))
     groups = CpuGroups()

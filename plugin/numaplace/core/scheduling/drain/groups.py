@@ -34,7 +34,7 @@ class Group:
 
     @property
     def replica(self) -> ClusterPod:
-        """A pod that stands for each replacement."""
+        """One of the pods. The replacement pods are assumed to have its requests and constraints."""
         return self.pods[0]
 
 
