@@ -311,8 +311,8 @@ def _remedy(state: State, found: Inspection) -> Phase:
 def _for_record_without_link(found: Inspection) -> Phase:
     """Return the next phase for a record of version 0.6.0.
 
-    numaplace 0.6.0 wrote records for every kubelet version. But killing that daemon made the devices
-    unhealthy only on kubelets before 1.37.
+    Killing a 0.6.0 daemon made the devices unhealthy only on kubelets before 1.37, but that daemon wrote
+    records on all kubelets. So the resource is handed back only if the kubelet has no allocatable devices.
     """
     if found.plugin is not Plugin.SAME or found.has_second_plugin:
         return Phase.FORGETTING

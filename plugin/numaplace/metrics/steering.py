@@ -1,6 +1,8 @@
 """Metrics of steering, which *withholds* topology: it publishes some devices without their NUMA nodes.
 
-The gauges are set at each scrape, and the counters as events happen. ``core.steering`` defines the terms.
+The gauges are set at each scrape, and the counters as events happen. ``core.steering`` defines the terms
+*binding gate* and *turn*. A *grant* is a response to Allocate. The *breaker* pauses steering. It *trips* when
+a pod is rejected while topology is withheld.
 """
 
 from __future__ import annotations

@@ -61,8 +61,9 @@ class AdvancePlacement:
         return request.requester.pod is not None and key(request) == key(self.request)
 
     def is_still_valid_for(self, predicted: DeviceRequest) -> bool:
-        """Return whether the placement also suits a request that a later call of the container predicts.
+        """Return whether the placement also suits ``predicted``, a newer prediction of the same request.
 
+        The request is predicted again whenever the kubelet calls for another resource of the container.
         Each prediction infers the Topology Manager's affinity from the kubelet's current call. A call for a
         resource whose devices are all on one NUMA node does not reveal the affinity. If only the earlier
         prediction has an affinity, it is more accurate, so its available and must-include devices are used.

@@ -3,6 +3,8 @@
 On a machine with GPUs, pods with one GPU arrive first, and then one pod takes all GPUs that are left. A
 vendor's plugin chooses good GPUs for each single pod. So this workload tests something else: whether the
 small pods leave a good set of GPUs for a large pod.
+
+In the notes, a pod is *split* if it uses more NUMA nodes than it needs (``core.state.misaligned``).
 """
 
 from __future__ import annotations

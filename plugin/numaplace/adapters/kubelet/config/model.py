@@ -58,8 +58,8 @@ class KnownKubelet:
       find the version.
     - ``version_is_outdated`` means that the version comes from an earlier kubelet, because the running one
       has not reported its own yet.
-    - ``differences`` says where the file that numaplace's setting ``kubelet.configFile`` names differs from
-      ``settings``.
+    - ``differences`` says how the kubelet's configuration file differs from ``settings``. numaplace's setting
+      ``kubelet.configFile`` has the path of that file.
     - ``from_configz`` is false if the settings come from a file, which lacks the kubelet's flags.
     """
 

@@ -217,7 +217,8 @@ class DevicePluginService:
     ) -> AsyncIterator[pb.ListAndWatchResponse]:
         """Send the device list at once and after each change, until the kubelet or ``drain`` ends the stream.
 
-        gRPC resumes the generator after it has written a message, so the cursor is updated at that point.
+        ``cursor`` records which version of the list this stream has written. It is updated after the
+        ``yield``, because gRPC resumes the generator only when it has written the message.
         """
         with self._counted_stream(), self._handler.following() as cursor:
             sent: pb.ListAndWatchResponse | None = None

@@ -156,7 +156,11 @@ def _add_plugins(group: Group, state: State) -> None:
 
 
 def _add_active(group: Group, state: State) -> None:
-    """If a setting is in effect on this node, count the node for that setting in ``group.active``."""
+    """If a setting is in effect on this node, count the node for that setting in ``group.active``.
+
+    The enforcement ``GATE`` needs the *binding gate*, numaplace's webhook that announces each pod to its node
+    before the pod is bound. ``state.gated`` is true if the node gets these announcements.
+    """
     kind = group.kind
     served = [name for name in kind.resources if name in state.served]
     strategies = {state.strategies.get(name, state.strategy) for name in served} or {state.strategy}

@@ -97,10 +97,11 @@ class AttachedPlugin:
             self.called_at = self._clock()
             self.front.bypassed = self.ids_replaced = False
             if self.rivals:
-                # The kubelet calls numaplace again, so one of the resource's endpoints has disconnected. If
-                # that was this plugin's endpoint, numaplace must detach, so that the newer plugin gets the
-                # calls back. A kubelet before 1.37 never returns to an earlier endpoint. If such a kubelet
-                # calls numaplace, the sockets in ``rivals`` never served this resource.
+                # The kubelet calls numaplace again, so numaplace must not stay passive. From 1.37, this
+                # means that one of the resource's endpoints has disconnected. It may be this plugin's
+                # endpoint, so numaplace detaches to let the newer plugin get the calls back. A kubelet before
+                # 1.37 never returns to an earlier endpoint. Its call means that the sockets in ``rivals``
+                # never served this resource.
                 self.front.end("the kubelet has returned to numaplace from another plugin")
         return await self.vendor.call(call)
 
