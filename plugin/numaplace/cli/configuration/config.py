@@ -96,8 +96,8 @@ def hints(config: Config) -> Iterator[str]:
             file=file, directory=None, procfs=config.host.procfs, socket=socket
         ).settings
     # If the kubelet's settings are unknown, a configured ``steering.requests`` shows that the user expects a
-    # Topology Manager policy that aligns. Assume the policy ``restricted``. Under that policy, the strategy
-    # needs the most ``steering`` settings to take effect, so no missing setting is overlooked.
+    # Topology Manager policy that aligns. Assume ``restricted``, so that no missing setting is overlooked.
+    # No other policy requires more ``steering`` settings before numaplace can choose a pod's NUMA node.
     policy = settings.policy if settings else PolicyName.RESTRICTED if config.steering.requests else None
     own_strategy = settings is not None and NUMA_ALLOCATION_STRATEGY in settings.options
     acts = config.serves or config.gate.service_account

@@ -107,9 +107,11 @@ def rank_devices(
     freed_at: Mapping[DeviceId, float],
     located: Located,
 ) -> Iterator[DeviceId]:
-    """Yield the devices of ``nodes``, sorted by NUMA node, by links, and by how long they have been free.
+    """Yield the devices of ``nodes``, one NUMA node after another, with the best devices first.
 
-    Without ``nodes``, all available devices are yielded.
+    Within a NUMA node, GPUs whose choice keeps linked GPUs together come first (see the module ``linked``).
+    A tie goes to the device that has been free for the longest time. Without ``nodes``, all available devices
+    are yielded.
     """
     linked = _linked_gpus(located, available, taken=taken, index=index, strategy=strategy)
     for pool in islice(_pools(available, index, nodes), len(nodes) or None):
@@ -127,8 +129,9 @@ def _linked_gpus(
 ) -> LinkedGpus | None:
     """Return a ``LinkedGpus`` if the strategy is ``most-allocated`` and the GPUs have links, else ``None``.
 
-    The result is also ``None`` for time slices. They are not packed, because pods on the same card would
-    compete for it.
+    The result is also ``None`` for time slices, because pods that are packed onto one card would compete for
+    it. It is ``None`` for ``Unit.BOOKED`` too, because the vendor's own scheduler chooses the card for those
+    shares.
     """
     packs_gpus = strategy is Strategy.MOST_ALLOCATED and located.kind is DeviceKind.GPU
     if not packs_gpus or not has_links(located) or located.sharing.unit in (Unit.TIME_SLICE, Unit.BOOKED):
@@ -292,7 +295,7 @@ def _pick_distinct_ports(
 
 
 def _pick_sparing(pools: Mapping[Port, Ids], count: int, *, free_partners: Sites, groups: _Groups) -> Picked:
-    """Pick ``count`` devices so that the most free partners still have a free device beside them.
+    """Pick ``count`` devices so that as many free partners as possible keep a free device beside them.
 
     For example, a NIC beside a busy GPU is taken before a NIC beside a free GPU. ``groups`` breaks the ties.
     """

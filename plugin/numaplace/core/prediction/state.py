@@ -129,7 +129,7 @@ def cpu_state_of(snapshot: Snapshot, policy: CpuPolicy) -> CpuState | StateUnkno
 
 
 def _check_no_pod_level(pods: Sequence[PodUse]) -> None:
-    """Raise for a pod with pod-level CPUs or memory. The ported managers do not model that alpha feature."""
+    """Raise for a pod with pod-level CPUs or memory. ``core.managers`` does not model that alpha feature."""
     for pod in pods:
         of_containers = frozenset[int]().union(*(one.cpus for one in pod.containers))
         if pod.cpus - of_containers:

@@ -1,6 +1,8 @@
 """Searches for a withheld set under which the kubelet puts each request where the strategy prefers.
 
-A *withheld set* names, for each resource, the NUMA nodes whose free devices are published without topology.
+The *strategy* is the configured NUMA allocation strategy, such as ``most-allocated``. A *withheld set* names,
+for each resource, the NUMA nodes whose free devices are published without topology.
+
 The search starts with an empty set. It then looks for a request that the kubelet would put on the wrong NUMA
 nodes, that is, not where the strategy prefers. It withholds one of the wrong NUMA nodes for one of that
 request's resources, and repeats. The search never withholds a NUMA node on which another request needs that

@@ -10,8 +10,8 @@ their scores. And scores are ignored if either hint has none. So it is not enoug
 and this module follows the fold itself, as a depth-first search with one level per resource.
 
 The search enters only the branches that can change the current hint. To recognize these branches, a table for
-each resource lists the masks that the later resources can still merge to, and the most points that they can
-add. ``terms`` defines *term*, *key*, *points* and *weight*.
+each resource lists the masks that the later resources can still merge to, and the maximum points that they
+can add. The module ``terms`` defines *term*, *key*, *points* and *weight*.
 
 For a strategy that prefers the lowest score, points are negated here, so that more points are always better.
 """
@@ -30,14 +30,14 @@ from numaplace.core.topology_manager.terms import ANY_KEY, NO_KEY, Aim, Best, Me
 Tail = dict[int, Best]
 """The results that the last few resources can reach together.
 
-For each total weight, it has the keys that these resources can merge to, each with its most points.
+For each total weight, it has the keys that these resources can merge to, and each key's maximum points.
 """
 
 
 class Goals(NamedTuple):
     """The wanted masks that a branch can reach with one total ``weight`` of the later resources.
 
-    ``points`` has the most points for each mask, and ``greatest`` is the largest of those.
+    ``points`` has the maximum points for each mask, and ``greatest`` is the largest of those.
     """
 
     weight: int
@@ -46,7 +46,7 @@ class Goals(NamedTuple):
 
 
 class OutOfStepsError(Exception):
-    """The fold changes its pick too often to follow it."""
+    """The search has exceeded its limit on comparisons, because the current hint changes too often."""
 
 
 class Walk:
