@@ -47,7 +47,7 @@ def parser() -> ArgumentParser:
     check.add_argument(
         "--on-node",
         action="store_true",
-        help="files that the configuration names must exist on this machine",
+        help="also check that the files named in FILE exist on this machine",
     )
     add_output_option(check)
     converting = actions.add_parser(
