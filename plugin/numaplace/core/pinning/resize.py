@@ -53,6 +53,8 @@ def resize(
     If CPUs cannot be added, the container keeps its current ones. A memory resize is never refused, because
     the kubelet has already accepted it. If the current NUMA nodes have too little free memory, other NUMA
     nodes are used too. If nothing changes, the same ledger is returned.
+
+    A container is left unchanged if another component has set its CPUs (``Holding.foreign``).
     """
     holding = ledger.of(pod.uid, container.name)
     if holding is None or holding.foreign:

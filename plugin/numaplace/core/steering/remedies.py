@@ -6,7 +6,8 @@ announced. Some reasons have one remedy for the node and another for the pod.
 
 *Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
 strategy prefers (``core.steering``). The *binding gate* is the webhook for pods' bindings. A pod's *turn*
-lasts from the daemon's response to that webhook until the pod's admission.
+lasts from the daemon's response to that webhook until the pod's admission. ``MARKER`` is a placeholder
+resource, which a pod without real devices requests in order to be steered.
 """
 
 from __future__ import annotations

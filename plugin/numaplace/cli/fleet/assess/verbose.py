@@ -1,7 +1,8 @@
 """The paragraphs that ``numaplace assess --verbose`` adds to the output.
 
 ``assess`` groups similar nodes, and *replays* their running pods on empty simulated nodes (see the module
-``replay``). The paragraphs show the figures of each group, and optional chart values.
+``replay``). The paragraphs show the figures of each group, and optional chart values. One of these values
+turns off the *binding gate*, the webhook that announces a pod to its node's daemon before the pod is bound.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The transitions of the queue.
 
-The table has a pod's next phase, by its phase and an event about that pod. A dash means that the phase stays,
-and a word in lower case that the pod leaves the queue. A test runs each cell.
+The table has a pod's next phase, by its phase and an event about that pod. A dash means that the phase stays.
+A word in lower case means that the pod leaves the queue. A test runs each cell.
 
 ======================  ==========  ==========  ========  ========  ========
 Event                   WAITING     PUBLISHING  ALLOWED   BOUND     LISTED
@@ -28,8 +28,8 @@ phase.
 The queue has three responses to a surprise, from the mildest to the strongest:
 
 - ``_stop_planning``: the predicted state is in doubt. The existing plans run, but no plan is added.
-- ``_drop_steps``: the order is in doubt from some place on, because a bound pod is deleted, or because a pod
-  without a plan may overtake the unbound pods. The pods from there on get the true topology.
+- ``_drop_steps``: the last part of the order is in doubt, because a bound pod is deleted, or because a pod
+  without a plan may overtake the unbound pods. The pods in that part get the true topology.
 - ``_interrupt``: the kubelet's next pod is in doubt. All expected pods get the true topology.
 
 The package's docstring defines *turn*, *plan*, *step*, *grant*, *shape* and *expected*. In short, the *gate*
@@ -40,7 +40,8 @@ requests, and the expected pods are those that have a place in the order.
 
 The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``). To
 *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes. A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
+NUMA nodes. The *true topology* has nothing withheld. A *List* is a response of the kubelet's PodResources
+API, with the resources of each pod.
 """
 
 from __future__ import annotations
