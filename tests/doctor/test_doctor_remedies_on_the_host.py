@@ -53,7 +53,7 @@ async def test_removing_a_doubtful_feature_gate(patient):
     before = await patient.examine()
     patient.kubelet_file(featureGates={})
     after = await patient.examine()
-    before.assert_remedied("kubelet-config setting-may-be-invalid", "remove the gate", after=after)
+    before.assert_remedied("kubelet-config setting-may-be-invalid", "remove the feature gate", after=after)
 
 
 async def test_removing_the_directory_in_place_of_the_socket(patient):

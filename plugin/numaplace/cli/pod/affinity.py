@@ -149,7 +149,10 @@ def _notes(workload: Workload, request: Request, choice: Choice) -> Iterator[str
     if request.uncounted:
         yield f"it is not packed, because the terms do not cover {', '.join(request.uncounted)}"
     if choice is Choice.PACK and _has_kueue_topology(workload):
-        yield f"remove its label {CHOICE_LABEL}: Kueue can rank the terms that pack above its topology"
+        yield (
+            f"remove its label {CHOICE_LABEL}: the terms that prefer the fullest nodes can override "
+            "Kueue's topology-aware placement"
+        )
     if text_at(workload.template_section, "metadata", "annotations", KUEUE_PREFERRED_TOPOLOGY):
         yield "these terms can scatter a gang with a preferred topology: require the topology, or omit them"
     if _has_own_preference(workload):

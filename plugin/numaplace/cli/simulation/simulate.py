@@ -66,8 +66,9 @@ def parser() -> ArgumentParser:
     command.add_argument(
         "--compare",
         action="store_true",
-        help="compare the placements without numaplace, with the goals pack and spread, with the file's "
-        "own settings, and with NRI; if no step creates a pod, replay the running pods",
+        help="compare the placements without numaplace, with the Helm value goal set to pack and to spread, "
+        "with the file's own settings, and with NRI. If no step creates a pod, place the running pods again "
+        "on an empty node",
     )
     command.add_argument(
         "--runs",

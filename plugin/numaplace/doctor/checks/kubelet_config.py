@@ -170,7 +170,7 @@ def _start_failures(facts: Facts, settings: KubeletSettings, machine: HostMachin
                 "setting-may-be-invalid",
                 f"the kubelet may not start with this setting: {refusal.key}: {refusal.text}",
                 "this depends on the kubelet's exact version and distribution",
-                "remove the gate if the kubelet's log rejects it",
+                "remove the feature gate if the kubelet's log rejects it",
                 sets_kubelet=True,
             )
     off = [gate for gate in _NEEDED_GATES if gates.get(gate) is False]

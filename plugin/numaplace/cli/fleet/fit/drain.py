@@ -196,9 +196,7 @@ def _unsuitable_notes(cluster: Cluster, demand: Demand, *, aligning: Sequence[st
     if out_of_service:
         yield f"Nodes with room are cordoned, not ready or under pressure: {listed(out_of_service)}."
     if others := [node for node in aligning if cluster.nodes[node].is_in_service]:
-        reason = (
-            f"do not suit {demand.pod}" if demand.pod else "have too little left beside their pods' requests"
-        )
+        reason = f"do not suit {demand.pod}" if demand.pod else "have too few unrequested resources"
         yield f"Nodes that can align the request now {reason}: {listed(others)}."
 
 
