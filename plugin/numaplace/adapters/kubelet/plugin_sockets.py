@@ -56,6 +56,7 @@ class SocketOwners:
         unknown socket cannot belong to these resources. A socket whose name fits a served resource still
         counts as known. ``is_endpoint`` tests whether a socket is in use.
         """
+        # ``MARKER`` is numaplace's own resource (``core.model.names``), so no unknown socket belongs to it.
         without_socket = [
             resource
             for resource, sockets in self.by_resource.items()

@@ -9,6 +9,8 @@ devices and shares in the same way, so numaplace uses the following evidence, in
 3. A pattern in the ids: ``fpga0-1`` and ``fpga0-2`` on one NUMA node may be shares. This is only a guess, and
    does not show which card they belong to. numaplace then treats the devices neither as whole cards nor as
    shares (``Unit.UNKNOWN``).
+
+``core.model.names.Unit`` defines the kinds of devices. For example, an ``INSTANCE`` is a MIG instance.
 """
 
 from __future__ import annotations
@@ -68,7 +70,7 @@ def sharing_of(masks: Mapping[DeviceId, int], *, gpu_of: Mapping[DeviceId, str])
     for unit in filter(units.__contains__, _SHARES):
         card = {DeviceId(id_): one.card for id_, one in known.items() if one.format.unit is unit and one.card}
         # A share's number does not prove sharing: Intel's plugin adds one even if a card has only one share.
-        # ``BOOKED`` devices always count as shares. The plugin's own scheduler chooses their card.
+        # A device is ``BOOKED`` if the plugin's own scheduler chooses its card. It always counts as a share.
         if _has_siblings(card) or unit is Unit.BOOKED:
             return Sharing(unit, card)
     if units == {Unit.INSTANCE}:

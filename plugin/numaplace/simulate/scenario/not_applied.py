@@ -68,7 +68,8 @@ def claim_notes(pods: Iterable[Pod]) -> Iterator[str]:
 def missing_resource_notes(pods: Sequence[Pod], machine: Machine) -> Iterator[str]:
     """Yield a note for each requested resource that the node lacks.
 
-    The kubelet ignores such a request, but a scheduler would not send the pod to this node.
+    The kubelet ignores such a request, but a scheduler would not send the pod to this node. ``MARKER`` gets
+    no note, because numaplace itself provides that resource (``core.model.names``).
     """
     users: dict[ResourceName, list[str]] = {}
     for pod in pods:

@@ -66,7 +66,7 @@ class Mode(ABC):
 
     @abstractmethod
     def pods_changed(self, *, ended: bool) -> None:
-        """Note that the API server has announced a pod, or that a pod has ``ended``."""
+        """Note that the API server has reported the node's pods. ``ended`` is true if a pod is gone."""
 
     @abstractmethod
     def granted(self, granted: Granted) -> None:
