@@ -221,7 +221,8 @@ def _problem(facts: Facts, settings: KubeletSettings) -> str:
 def _can_work(config: Config, settings: KubeletSettings) -> Finding:
     if config.gate.service_account:
         return Finding.ok(
-            "steering-possible", f"steering can work under policy {settings.policy}, in turns of the gate"
+            "steering-possible",
+            f"steering can work under policy {settings.policy}, for pods that the gate announces",
         )
     declared = len(config.steering.requests)
     several = declared > 1 and config.steering.mode is SteeringMode.AUTO
