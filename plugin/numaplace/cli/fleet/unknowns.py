@@ -1,4 +1,9 @@
-"""The facts that ``assess`` and ``report`` cannot measure on a node, each with a remedy."""
+"""The facts that ``assess`` and ``report`` cannot measure on a node, each with a remedy.
+
+The messages use three terms. A *pair* is a GPU with a nearby NIC. The *goal* is the Helm value that says
+whether numaplace packs devices onto few NUMA nodes or spreads them. A container is *split* if it is on more
+NUMA nodes than it needs.
+"""
 
 from __future__ import annotations
 

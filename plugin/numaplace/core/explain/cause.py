@@ -429,6 +429,7 @@ def _has_unlisted_allocations(node: KubeletModel, view: NodeView, use: PodUse, s
 
 
 def _doubts(known: KnownNode, pod: Pod) -> Iterator[str]:
+    # ``MARKER`` is numaplace's placeholder resource (``core.model.names``). It always counts as present.
     present = {MARKER, *known.view.snapshot.device_states, *known.view.without_plugin}
     for name, amount in sorted(pod.effective_limits.items()):
         if amount and "/" in name and name not in present:

@@ -4,10 +4,12 @@ Each criterion only breaks the ties that the earlier criteria leave. If no choic
 criterion, that criterion is ignored. docs/internals/placement.md has the same list, and a worked example.
 
 A container's *leading* devices are its GPUs, or its NICs if it has no GPUs. They go through the whole list:
-``together`` and the Topology Manager's comparison choose their NUMA nodes, then ``pick`` ranks the devices on
-those, and ``matching`` takes the best ones in that order. If the container has GPUs, its NICs *follow* them:
-the NICs are chosen near the GPUs, and may come from any NUMA node. For these NICs, the criteria for NUMA
-nodes only break the remaining ties.
+the module ``together`` and the Topology Manager's comparison choose their NUMA nodes. Then ``pick`` ranks the
+devices on those NUMA nodes, and ``matching`` takes the best devices, in the order of that ranking. If the
+container has GPUs, its NICs *follow* them: the NICs are chosen near the GPUs, and may come from any NUMA
+node. For these NICs, the criteria for NUMA nodes only break the remaining ties.
+
+The *strategy* is a setting: ``most-allocated`` packs devices, and ``least-allocated`` spreads them.
 
 A *pair* is a GPU with a NIC, and a *port* is a NIC's link, which all VFs of a PF share. ``together`` and
 ``matching`` compare in the order of this enumeration. Each entry names its module.

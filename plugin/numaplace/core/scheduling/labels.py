@@ -1,8 +1,9 @@
-"""The *fit labels* of a Node: the requests that it can still align, and whether it should be filled.
+"""Computes a Node's *fit labels*: which requests it can still align, and whether it should attract pods.
 
-``keys`` describes each label, and ``affinity`` the node affinity that matches them: its *avoid* terms keep a
-pod off nodes that cannot align it, and its *pack* terms prefer fuller nodes. An *arrival* is a pod that is on
-its way to the node.
+The module ``keys`` describes each label. The module ``affinity`` has the node affinity that matches the
+labels. Its *avoid* terms keep a pod off nodes that cannot align the pod, and its *pack* terms prefer fuller
+nodes. The *first* NUMA node is the one with the most free resources. An *arrival* is a pod that is on its way
+to the node.
 """
 
 from __future__ import annotations

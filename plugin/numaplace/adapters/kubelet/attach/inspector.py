@@ -58,7 +58,7 @@ class Inspector:
         self._changed_at = time.monotonic()
 
     async def inspect(self) -> Inspection:
-        # Check before and after reading the devices that the plugin is steady. Otherwise the devices might be
+        # The plugin must be steady both before and after the devices are read. Otherwise the devices might be
         # read before a restarted plugin has sent its first list.
         was_steady = self._is_steady()
         devices = await self._devices()
@@ -130,8 +130,8 @@ class Inspector:
         suspects = suspected_plugins(record, sockets, devices=devices, served=served)
         if record.has_none_of(devices.get(record.resource, ())):
             return bool(suspects)
-        # Only the number of sockets suggests a second plugin. That is weak evidence, because any program can
-        # listen in the directory, so check that one of them is a device plugin.
+        # The only sign of a second plugin is the number of sockets. That is weak evidence, because any
+        # program can listen in the directory. So check that a suspected socket belongs to a device plugin.
         return any(await asyncio.gather(*map(_is_device_plugin, suspects)))
 
 

@@ -1,4 +1,4 @@
-"""Records of the pods that have left the queue, because the kubelet can still admit or reject them.
+"""Remembers the pods that have left the queue. The kubelet may still admit or reject such a pod.
 
 The package's docstring explains the queue, steering and plans. A pod's *turn* begins when the daemon responds
 to the gate (the webhook for pods' bindings), and ends with the pod's admission. A pod is *overdue* if it was
