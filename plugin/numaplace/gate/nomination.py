@@ -56,8 +56,8 @@ class Nominator:
     def start(self, binding: Binding, pod: PendingPod, *, history: History, token: str) -> None:
         """Nominate a node once the pod's status shows the denial, which contains the unique text ``token``.
 
-        Any client can send a forged review. But the denial of such a review never reaches the pod's status,
-        so no node is nominated for it.
+        Any client can send a forged AdmissionReview. But the denial of such a request never reaches the pod's
+        status, so no node is nominated for it.
         """
         history.nominated.pop(binding.node, None)
         # A pod that cannot preempt gets no nomination. The scheduler would never clear the nomination, and
@@ -116,7 +116,8 @@ class Nominator:
     async def _fitting_node(self, pod: PendingPod, denied: str, history: History) -> str | None:
         """Return a node whose daemon predicts that the kubelet will admit the pod.
 
-        Prefer a node whose daemon can also name the NUMA nodes that the pod would get.
+        Prefer a node whose daemon can also name the NUMA nodes that the pod would get. If the pod was denied
+        because it waits for alignment (``gate.waiting``), the node must also be able to align it now.
         """
         daemons, fallback = self._daemons, None
         needed = pod.extended_resources & (

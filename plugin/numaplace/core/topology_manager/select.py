@@ -16,7 +16,8 @@ from numaplace.core.topology_manager.options import PolicyOptions
 class Selection:
     """The outcome of one selection.
 
-    - ``chosen`` is the best hint. ``structural`` is the hint that would be best if scores were ignored.
+    - ``chosen`` is the best hint. ``structural`` is the hint that would be best if scores were ignored. A
+      hint's *score* says how full its NUMA nodes are (see the module ``hint``).
     - ``candidates`` holds one hint per distinct mask, in ascending order. The chosen mask is represented by
       ``chosen``. Every other mask is represented by its first preferred hint, or by its first hint if none is
       preferred.
@@ -47,8 +48,9 @@ def select(
 ) -> Selection | None:
     """Compare merged hints in their order and return the best; ``None`` if all masks are empty.
 
-    The same pass also finds the best hint without scores. ``best_non_preferred`` is the result of
-    ``max_of_min_affinity_counts``. Never raises; repeated calls give equal results.
+    The same pass also finds the best hint without scores. ``best_non_preferred`` is the number of NUMA nodes
+    that the most demanding resource needs (``merge.max_of_min_affinity_counts``). Never raises; repeated
+    calls give equal results.
     """
     criteria = criteria_for(topology, policy, options=options, best_non_preferred=best_non_preferred)
     without_scores = criteria.structural()

@@ -116,7 +116,9 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
         *attached_notes(scenario, arriving),
         *_hugepage_notes(scenario),
     )
-    if placement.closeness.stated is None:  # Explicit pairs in closeness do not depend on the kind.
+    # These notes say that a resource forms no GPU-NIC pairs, because its ``kind`` is unknown. They do not
+    # apply if the setting ``closeness`` names the pairs of resources explicitly.
+    if placement.closeness.stated is None:
         notes += kind_notes
     return replace(scenario, running=running, allocated=shares, steps=steps, notes=notes)
 

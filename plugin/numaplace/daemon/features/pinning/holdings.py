@@ -3,8 +3,9 @@
 In that mode, numaplace assigns CPUs and memory itself, as a plugin of the container runtime.
 
 The *ledger* (``core.pinning.ledger``) records each container's *holding*: its exclusive CPUs and its memory.
-A *plan* chooses the CPUs and memory of all of a pod's containers together (``core.pinning.plan``). This
-module runs on the event loop, and gives each plan a deadline.
+A holding is *foreign* if another component has set the container's CPUs. A *plan* chooses the CPUs and memory
+of all of a pod's containers together (``core.pinning.plan``). This module runs on the event loop, and gives
+each plan a deadline.
 """
 
 from __future__ import annotations

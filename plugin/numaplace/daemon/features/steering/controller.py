@@ -17,6 +17,9 @@ daemon starts with true topology.
 
 The *binding gate* is a webhook that announces each pod to the daemon before the pod is bound. Steering has
 one mode for nodes with the gate, and one for nodes without it. The module ``mode`` describes both.
+
+``MARKER`` is a resource of placeholder devices, which a container without real devices can request in order
+to be steered (``daemon.resources.marker``).
 """
 
 from __future__ import annotations

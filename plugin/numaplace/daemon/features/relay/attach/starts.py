@@ -14,13 +14,13 @@ registers the new one. So the devices can be healthy before the plugin's final r
 - **A kubelet before 1.37 misses the exit** of an attached plugin (``core.attaching``). After a quick restart,
   it still has the devices of the old process, until two rounds have passed.
 
-A plugin that registers by itself can die between its Register call and the kubelet's connection. The kubelet
-then dials that path for 10 seconds (``client.Connect``), and may reach the plugin's next process after both
-that process and numaplace have registered.
+The third case concerns a plugin that registers by itself. It can die between its Register call and the
+kubelet's connection. The kubelet then dials the plugin's socket path for 10 seconds (``client.Connect``), and
+may reach the plugin's next process after both that process and numaplace have registered.
 
 No API of the kubelet shows a pending round or connection. If the kubelet registers the plugin after numaplace
-has attached, the kubelet stops calling numaplace. numaplace would notice that only after a pod has got
-devices without such a call. So numaplace waits before attaching in these three cases, and in no other.
+has attached, the kubelet stops calling numaplace. numaplace would notice that only after a pod has got its
+devices directly from the plugin. So numaplace waits before attaching in these three cases, and in no other.
 """
 
 from __future__ import annotations
