@@ -435,7 +435,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         Weights, WeightsReader("how much each resource's score counts (KEP-6007 numa-score-weights)")
     ] = msgspec.field(default_factory=Weights)
     prefer_closest: Annotated[
-        bool, Leaf(BOOL, "among equally wide sets of NUMA nodes prefer the closest (KEP-3545)")
+        bool, Leaf(BOOL, "among NUMA node sets of equal size, prefer the closest (KEP-3545)")
     ] = msgspec.field(default=False, name="preferClosestNUMANodes")
     follow_cpus: Annotated[
         bool,
