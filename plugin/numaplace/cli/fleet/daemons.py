@@ -111,7 +111,8 @@ def read_fleet(arguments: Namespace, console: Console) -> Fleet:
     bodies = asyncio.run(_fetch_states(clients))
     failures = [f"{name}: {body}" for name, body in bodies.items() if isinstance(body, PeerError)]
     if len(clients) > 1 and len(failures) >= len(clients) - 1:
-        # This exit code makes ``kubectl numaplace`` fall back to reading each daemon in its own pod.
+        # This error has its own exit code. ``kubectl numaplace`` then falls back to reading each daemon from
+        # inside that daemon's pod.
         raise PeerError(f"no other daemon can be read: {failures[0]}", code=NO_PEER_ANSWERS)
     return Fleet({**lines, **bodies})
 

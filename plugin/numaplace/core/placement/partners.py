@@ -155,7 +155,8 @@ def port_uses_of(
     port_uses = []
     for port in {**available, **allocated_by_port}:
         counts = len(allocated_by_port.get(port, ())), len(available.get(port, ()))
-        # The devices of an unnamed port may not share a link, so their use by other containers is ignored.
+        # A port has no name if its devices have no known PF or PCI path. Such devices might not share a link,
+        # so their use by other containers is ignored.
         used_by_others = max(0, len(located.ports[port]) - sum(counts)) if port.name else 0
         port_uses.append(PortUse(port, *counts, used_by_others))
     return port_uses
@@ -176,7 +177,7 @@ def _allocated_ports(
 def _network(
     located: Located, allocated: Ids, name: ResourceName, pending: Amounts, predict_offer: PredictOffer
 ) -> Network:
-    """Return the ports of a following resource. Its predicted must-include devices count as allocated."""
+    """Return the ports of one resource of followers. Predicted must-include devices count as allocated."""
     amount = pending.get(name, 0)
     must_include, available = predict_offer(name, amount) if amount else (NO_IDS, NO_IDS)
     return Network(

@@ -24,6 +24,7 @@ endpoint, but does not return to the plugin by itself, so numaplace has to prepa
   ``survey``).
 
 A *scan* compares the kubelet's allocatable devices with the plugins' sockets, to find plugins to attach to.
+A *redirected* plugin registers with numaplace instead of the kubelet, so numaplace does not attach to it.
 """
 
 from __future__ import annotations
@@ -386,7 +387,7 @@ class Attacher:
         directory, prefix = self._relay.rules.kubelet_directory, socket_prefix(name)
         gone = any(one.startswith(prefix) and not (directory / one).exists() for one in before)
         if gone or is_served_by_numaplace(directory, name):
-            # A daemon that is killed leaves its socket, so nothing else would cause the next scan.
+            # Retry, because no file changes if that daemon is killed: its socket stays in the directory.
             self._retry = True
             return False
         return True

@@ -65,11 +65,11 @@ class Shell:
         """
         try:
             # Applying a List takes time. So skip it while the kubelet waits for a response, and when the
-            # event reports that steering was interrupted.
+            # event is ``Interrupted``, for example after a restart of the kubelet.
             if not call and not isinstance(event, m.Interrupted) and (listed := self._listed()):
                 self._advance(listed, None)
             self._advance(event, call)
-        except Exception as exc:  # noqa: BLE001 - no pod may wait for a bug
+        except Exception as exc:  # noqa: BLE001 - a bug must not keep pods waiting
             self._failed(exc)
 
     def _advance(self, event: m.Event, call: Granted | None) -> None:
@@ -128,7 +128,7 @@ class Shell:
     async def _run(self, task: m.Task) -> None:
         try:
             self.send(await self._result_of(task))
-        except Exception as exc:  # noqa: BLE001 - no pod may wait for a bug
+        except Exception as exc:  # noqa: BLE001 - a bug must not keep pods waiting
             self._failed(exc)
 
     async def _result_of(self, task: m.Task) -> m.Event:
