@@ -16,7 +16,9 @@ from numaplace.simulate.live.facts import Section
 from numaplace.simulate.scenario.placement import TOP_LEVEL_KEYS, own_resources
 from numaplace.simulate.scenario.records import Enforcement
 
-UNKNOWN = "numaplace's settings are not known: this is the kubelet alone. --config FILE names them."
+UNKNOWN = (
+    "numaplace's settings are not known, so only the kubelet is simulated. Give them with --config FILE."
+)
 OMITTED = {"nri": ("mode", "socket"), "steering": ("backoff",)}
 
 
@@ -40,10 +42,12 @@ def placement_section(
     document: dict[str, Any] = {"strategy": str(config.strategy), "enforcement": str(enforcement)}
     document |= {key: given[key] for key in TOP_LEVEL_KEYS if given.get(key) not in (None, {}, [])}
     document |= given.get("placement", {})
-    notes = ["numaplace's settings. It is simulated for all resources, including those of other plugins."]
+    notes = ["numaplace's settings. They are simulated for all resources, including those of other plugins."]
     if attached:
         document["attached"] = attached
-        notes.append("attached follows from the relay's settings; correct it if numaplace doctor differs.")
+        notes.append(
+            "The list attached is inferred from the relay's settings; check it with numaplace doctor."
+        )
     if config.nri.mode is not NriMode.OFF and not pins:
         notes.append(
             f"nri.mode {config.nri.mode} is not simulated: it assigns no exclusive CPUs on this node."
