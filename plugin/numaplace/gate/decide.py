@@ -1,10 +1,12 @@
 """Decides whether to allow one binding of a pod to a node.
 
-The *gate* is the admission webhook for bindings. It asks the node's daemon for a *turn*: the daemon predicts
-the pod's admission, and publishes the device topology that leads the kubelet to the best NUMA nodes for that
-pod. A binding is denied in only three cases: the kubelet would certainly reject the pod, the daemon is down,
-or the pod has opted to wait for alignment (``gate.waiting``). The daemon's *verdict* says whether the node
-would admit and align the pod.
+The *gate* is the admission webhook for bindings. It *announces* the pod by sending it to the node's daemon,
+and asks for a *turn*: the daemon predicts the pod's admission, and publishes the device topology that leads
+the kubelet to the best NUMA nodes for that pod.
+
+A binding is denied in only three cases: the kubelet would certainly reject the pod, the daemon is down, or
+the pod has opted to wait for alignment (``gate.waiting``). The daemon's *verdict* says whether the node would
+admit and align the pod.
 
 To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
 NUMA nodes.

@@ -2,8 +2,8 @@
 
 The *leading* devices, usually GPUs, are those that the container's NICs and CPUs follow. The best leading
 devices are those nearest to the container's NICs (``matching``). A tie goes to the devices that have free
-CPUs nearby. A *mask* is a set of NUMA nodes, with one bit for each. A *port* is a group of devices with one
-link, such as the time slices of a GPU.
+CPUs nearby. A *mask* is a set of NUMA nodes, with one bit for each. A *port* is a group of devices that
+share one piece of hardware, such as the VFs of a PF or the time slices of a GPU.
 """
 
 from __future__ import annotations

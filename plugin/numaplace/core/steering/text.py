@@ -1,6 +1,6 @@
 """Renders steering decisions for ``explain``, ``inspect`` and the log.
 
-``core.steering`` defines *steering*, *withheld set*, *binding gate* and *turn*.
+``core.steering`` defines *steering*, *withheld set*, *marker*, *binding gate* and *turn*.
 """
 
 from __future__ import annotations

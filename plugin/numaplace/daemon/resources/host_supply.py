@@ -38,7 +38,7 @@ The List shows the devices that pods hold under another resource name, which mus
 """
 
 SETTLE_SECONDS = 2.0
-"""The time until the next scan while a change of a device still needs confirmation."""
+"""The time until the next scan while further scans must confirm that a device has changed."""
 
 RETRY_SECONDS = 1.0
 """The time until the next scan after a failed or incomplete one. It doubles up to the usual interval."""

@@ -1,7 +1,8 @@
 """Notes about settings that have no effect on the node that a scenario describes.
 
 The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
-NUMA node (``core.steering``).
+NUMA node (``core.steering``). The marker works only with the *gate*, an admission webhook that tells
+numaplace about each pod before the pod is bound.
 """
 
 from __future__ import annotations
