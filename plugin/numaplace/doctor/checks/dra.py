@@ -68,7 +68,9 @@ def _drivers(facts: Facts, status: ClaimsStatus) -> Finding:
         )
     if not located:
         return Finding.ok(
-            "devices-without-numa-node", "the DRA devices have no NUMA node, so nothing follows them", detail
+            "devices-without-numa-node",
+            "the DRA devices have no NUMA node, so nothing is placed beside them",
+            detail,
         )
     follows = (
         "CPUs and numaplace's devices" if pins else "numaplace's devices, but not CPUs (nri.mode is off),"
