@@ -41,7 +41,8 @@ def advise(state: State, view: NodeView, *, request: Amounts, but: Collection[Po
     """Return the advice for one container on a node. The pods in ``but`` count as deleted."""
     room = find_room(view, request, but=but)
     devices = sorted(name for name in request if not is_compute(name) and name not in state.claimed)
-    # Under NRI, the policy is numaplace's own, which does not affect other plugins' devices.
+    # If numaplace manages the CPUs (``state.nri``), ``state.policy`` is numaplace's own policy and not the
+    # kubelet's. That policy does not affect other plugins' devices.
     kubelet_aligns = state.policy not in (None, PolicyName.NONE) and not state.nri
     doubts = list(claim_doubts(state, request))
     if state.claimed and room.mask:

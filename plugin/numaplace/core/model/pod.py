@@ -96,8 +96,8 @@ class Pod:
     Three fields are known only for pods that come from the API server:
 
     - ``is_replica`` says that the pod is a replica of a long-running service.
-    - ``is_packed`` says that the pod's labels request a node affinity that prefers fuller nodes, or show that
-      the pod already has it (``Choice.PACK`` in ``core.scheduling.choice``).
+    - ``is_packed`` says that the pod asks for, or was given, a node affinity that prefers fuller nodes. The
+      pod's labels show this (``Choice.PACK`` in ``core.scheduling.choice``).
     - ``batch_scheduler`` names the pod's batch scheduler, if it has one (``core.scheduling.batch``).
     """
 

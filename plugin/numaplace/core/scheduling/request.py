@@ -39,6 +39,9 @@ class Request:
     ``devices`` begins with the *leading* resource, usually the GPUs. ``compute`` has the CPUs, memory and
     hugepages that a node's static managers would pin. ``uncounted`` names the parts of the pod's request that
     the labels cannot describe. If there are such parts, no node is known to fit the pod.
+
+    ``has_marker`` is true if the pod requests numaplace's placeholder resource (``names.MARKER``). A pod
+    without devices gets a node affinity for its CPUs and memory only if it requests that resource.
     """
 
     devices: Amounts
@@ -48,6 +51,7 @@ class Request:
 
     @property
     def can_be_packed(self) -> bool:
+        """Whether a node affinity can prefer the fullest nodes on which the pod fits."""
         return bool(self.devices) and not self.uncounted
 
 

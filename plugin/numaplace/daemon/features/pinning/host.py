@@ -1,6 +1,7 @@
 """Reads the host's properties that pinning depends on, so that changes to them can be noticed.
 
-These are the CPUs, the memory, the limits of the pods' cgroup, and the CPUs that the kubelet reserves.
+To *pin* a container is to set its CPUs and memory nodes, which numaplace does as an NRI plugin. The
+properties are the CPUs, the memory, the limits of the pods' cgroup, and the CPUs that the kubelet reserves.
 """
 
 from __future__ import annotations

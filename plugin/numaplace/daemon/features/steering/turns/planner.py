@@ -84,7 +84,7 @@ class Planner:
         )
 
     def _unlisted(self) -> IdsByResource:
-        """Return the devices that may be allocated at the next admission, although List omits them."""
+        """Return the devices that may still be in use at the next admission, although List omits them."""
         state = self._context.state
         released = self._controller.suspension.released() if state.unlisted else {}
         # A List that was requested just before an Allocate call may already show that call's devices,
@@ -114,7 +114,10 @@ class Planner:
         until_seconds: float,
         stale: Withheld = NOTHING_WITHHELD,
     ) -> Turn:
-        """Return the plan. Planning stops after ``plan_seconds``, or at ``until_seconds`` if earlier."""
+        """Return the plan. Planning stops after ``plan_seconds``, or at ``until_seconds`` if earlier.
+
+        ``stale`` has the NUMA nodes whose devices are still published without topology for earlier pods.
+        """
         model, choice = self.model, self._controller.settings.choice
         # Plan under a new UID. The state may already contain this pod's real UID: the pod may have been
         # planned before, and another pod with the same requests may have taken over that plan.
