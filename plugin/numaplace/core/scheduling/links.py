@@ -36,7 +36,7 @@ class FreeLinks:
         """The largest request that still gets linked GPUs.
 
         It is ``None`` if the NUMA node is chosen first (see the module's docstring). It is also ``None`` if
-        even a request for all free GPUs is within the limit.
+        requests of every size, up to all free GPUs, get linked GPUs.
         """
         doubtful = (size - 1 for size in (3, 4) if self._may_skip_a_pair(size))
         limit = min([self._links.limit(self._free), *doubtful])
@@ -46,9 +46,9 @@ class FreeLinks:
     def may_attract_pods(self) -> bool:
         """Whether the node may have the labels that attract pods to fuller nodes.
 
-        The node must not attract pods if one of its NUMA nodes would now give a pod worse links than it would
-        if it were idle. If links come first, this property is always true, because ``limit`` reports that
-        case instead.
+        The GPUs in use can leave a NUMA node with badly linked free GPUs, such as ``a c`` in the module's
+        example. A pod then gets worse links there than on an idle NUMA node, so the node must not attract
+        pods. If links come first, this property is always true, because ``limit`` reports that case instead.
         """
         if self._links_first:
             return True

@@ -1,5 +1,8 @@
 """Serves ``/metrics``, ``/healthz``, ``/readyz``, the JSON endpoints and ``POST /turn``, on the event loop.
 
+numaplace's admission webhook, the *binding gate*, calls ``POST /turn`` to announce a pod before the pod is
+bound to this node (``api.turn``).
+
 Any client that reaches the port can send requests. So there are limits on the number of connections
 (``listener``), on the size and duration of a request, and on the share of time spent rendering responses
 (``rendering``).

@@ -5,6 +5,9 @@ the calls between the plugin and the kubelet. A redirected plugin is *stranded* 
 *gate* is the admission webhook for pods' bindings (``numaplace.gate``). *Fit labels* are Node labels that
 tell the scheduler what still fits on one NUMA node.
 
+A daemon can also take over the resource of a plugin that is not redirected (``core.attaching``). Before it
+exits, that daemon *hands back* the devices: it makes the kubelet call the plugin again.
+
 The objects come from ``kubectl numaplace doctor`` (``doctor.cluster_objects``); without that command, this
 check has no findings. A node without a daemon has no report of its own, so its faults appear in the reports
 of all other nodes.
@@ -46,8 +49,8 @@ def installation(facts: Facts) -> Iterator[Finding]:
     yield from _room_for_upgrade(objects)
     has_gate = bool(facts.config.gate.service_account)
     yield from _gate(objects, expected=has_gate)
-    # The daemon may have got this setting from a flag, which doctor's configuration does not show. So the
-    # daemon also counts as writing labels if its endpoint /fit-labels responds.
+    # A command-line flag of the daemon can enable fit labels, and doctor's configuration does not show that.
+    # So the daemon also counts as writing labels if its endpoint /fit-labels responds.
     writes_labels = facts.config.cluster.fit_labels or bool(facts.daemon and facts.daemon.fit_labels)
     yield from _stale_labels(objects, writes_labels=writes_labels)
     if writes_labels:
