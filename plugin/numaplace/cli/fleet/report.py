@@ -87,8 +87,9 @@ def parser() -> ArgumentParser:
         "Shows the running containers whose devices, CPUs and memory are on more NUMA nodes than\n"
         "they need, the age of their pods, and the pods to evict before such a container could be\n"
         "aligned. The kubelet never moves a running container: its pod must be recreated.\n"
-        "Also shows the containers with far NICs, and those whose GPUs share a port. Ends with\n"
-        "the totals: GPUs with a near NIC, empty nodes, and split containers.",
+        "Also shows the containers whose GPUs and NICs are further apart than necessary, or whose\n"
+        "GPUs share a NIC port with another GPU although a near port is unused. Ends with the totals:\n"
+        "GPUs with a near NIC, empty nodes, and split containers (on more NUMA nodes than needed).",
         epilog="example: numaplace report",
     )
     add_fleet_options(command)

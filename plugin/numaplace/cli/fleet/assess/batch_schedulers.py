@@ -17,8 +17,8 @@ _RECIPES = {
     "to avoid nodes that split a pod.",
     BatchScheduler.KUEUE: "Kueue admits pods here. If it uses topology-aware scheduling, it needs a feature "
     "gate, and you must add numaplace's node affinity to each Job.",
-    BatchScheduler.VOLCANO: "Volcano schedules pods here. They are packed only with the label "
-    f"{CHOICE_LABEL}: {Choice.PACK}.",
+    BatchScheduler.VOLCANO: "Volcano schedules pods here. They prefer the fullest nodes only if they have "
+    f"the label {CHOICE_LABEL}: {Choice.PACK}.",
 }
 
 
