@@ -2,8 +2,8 @@
 
 A contradiction is an error, and a setting that has no effect gets a warning.
 
-The messages mention steering and the gate, which ``core.steering`` explains, and the relay, which
-``config.accept`` explains.
+The messages mention steering, the gate and the marker, which ``core.steering`` explains. They also mention
+the relay, which ``config.accept`` explains.
 """
 
 from __future__ import annotations

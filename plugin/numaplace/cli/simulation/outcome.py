@@ -1,7 +1,8 @@
 """Renders the results of a simulated run as tables.
 
 To *steer* is to publish some devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
-(``core.steering``).
+(``core.steering``). The NUMA nodes of those devices are then *withheld*. ``MARKER`` is a placeholder device
+that a pod without real devices requests, so that the pod can be steered too.
 """
 
 from __future__ import annotations

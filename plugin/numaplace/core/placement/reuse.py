@@ -25,7 +25,8 @@ from numaplace.core.placement.upcoming import with_allocated
 def with_reusing_containers(request: DeviceRequest, node: NodeFacts) -> DeviceRequest:
     """Extend an init container's request with the needs of the containers that will reuse its devices.
 
-    In the module's example, the request for the 8 VFs gets the app container's 8 GPUs as ``pending``.
+    In the module's example, the app container's 8 GPUs are added to the init container's request for 8 VFs.
+    They are listed in ``pending``, which has the amounts that the kubelet will allocate after this call.
     """
     reusing = list(_reusing_containers(request))
     if not reusing:

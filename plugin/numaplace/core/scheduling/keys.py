@@ -17,7 +17,7 @@ import re
 from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_extended_resource
 
 ALIGNED = "free.aligned"
-"""The label for the largest request of this resource alone that the node can align.
+"""The label for the largest request of a single resource that the node can align.
 
 The node would admit such a request, and put it on no more NUMA nodes than it needs. The links between its
 GPUs would be as good as on an idle node.
@@ -33,7 +33,10 @@ OTHER = "free.other"
 The label is absent if every request that fits another NUMA node also fits the first.
 """
 PACK = "leftover.pack"
-"""How strongly the node should attract pods, from 1 to 3 (``Stock.pack_level``); absent for 0."""
+"""How strongly the node should attract pods, from 1 to 3. The label is absent if the level is 0.
+
+``core.scheduling.stock`` computes the level.
+"""
 LEFTOVER = "leftover"
 """The largest number of free devices on a NUMA node that already has a device of the resource in use."""
 

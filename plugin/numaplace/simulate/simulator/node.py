@@ -180,7 +180,8 @@ class SimulatedNode:
         """Send new device lists to the kubelet, which hide the topology of some devices (``core.steering``).
 
         ``withheld`` names NUMA nodes for each resource. The free devices on these NUMA nodes are listed
-        without topology.
+        without topology. ``MARKER``, the placeholder device for pods without real devices, is skipped,
+        because the simulated node has no device list for it.
         """
         concerned = self.withheld.keys() | withheld.keys()
         self.withheld = withheld

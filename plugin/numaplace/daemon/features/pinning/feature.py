@@ -100,8 +100,9 @@ class PinningFeature(Feature):
         """Wait for the kubelet's settings, which name the reserved CPUs.
 
         Without the settings, numaplace could give a reserved CPU to a container. The kubelet's configuration
-        file is used until configz responds. The first registration of devices does not wait for a slow
-        network.
+        file is used until configz responds. This wait also delays the daemon's first registration of devices
+        with the kubelet (``until_connected``). If configz is slow, that registration goes ahead after
+        ``LOOKUP_SECONDS``.
         """
         if self._kubelet is None:
             with suppress(TimeoutError):
