@@ -220,7 +220,8 @@ def test_what_this_version_does_anyway_is_not_warned_about(text, tmp_path):
 def test_requests_that_steering_does_nothing_for_are_warned_about(request_, tmp_path):
     text = f"steering:\n  requests:\n    - {{nvidia.com/gpu: 1}}\n    - {request_}"
     assert warnings(tmp_path, text) == (
-        f"{tmp_path}/c.yaml:4: steering.requests[1]: names none of the resources: no pod of it is steered",
+        f"{tmp_path}/c.yaml:4: steering.requests[1]: names none of the resources: "
+        "pods with this request are not steered",
     )
 
 
@@ -240,7 +241,7 @@ def test_more_than_eight_numa_nodes_are_accepted_with_a_warning(tmp_path):
 )
 def test_requests_of_what_may_register_are_acted_on(request_, warned, tmp_path):
     text = f"relay: {{accept: [amd.com/*]}}\nsteering: {{requests: [{request_}]}}"
-    assert ["no pod of it is steered" in one for one in warnings(tmp_path, text)] == [True] * warned
+    assert ["this request are not steered" in one for one in warnings(tmp_path, text)] == [True] * warned
 
 
 @pytest.mark.parametrize("relay", ["", "{}", "{numaFrom: }", "{numaFrom: pciAddress}"])

@@ -282,7 +282,7 @@ def _requests_without_effect(config: Config, top: Section) -> Iterator[str]:
         if not any(name in ours or may_relay(config.relay, name) for name in wanted):
             key = f"steering.requests[{number}]"
             place = where(top, "steering", "requests", number)
-            yield f"{place}: {key}: names none of the resources: no pod of it is steered"
+            yield f"{place}: {key}: names none of the resources: pods with this request are not steered"
 
 
 def where(top: Section, *path: str | int) -> str:
