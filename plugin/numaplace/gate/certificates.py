@@ -134,8 +134,8 @@ class SecretCertificate:
 
         Raises ``ValueError`` or ``PeerError``. The latter has the code 409 if another replica wrote first.
         """
-        # The validating configuration comes first, so that the review of bindings works even without the
-        # permission for the mutating configuration.
+        # Update the validating configuration first. Its webhook, which reviews the bindings of pods to nodes,
+        # then works even if numaplace is not permitted to update the mutating configuration.
         configuration, pair, bundle = await self._read(self._validating)
         # API servers learn of a new bundle a moment later, so serve the previous certificate until the next
         # refresh.

@@ -55,8 +55,8 @@ def hinted_outlook(
 ) -> Outlook | None:
     """Judge whether waiting helps the pod, once the ``arrivals`` that precede it have been admitted.
 
-    Return ``None`` if the hints are unknown, or do not determine the placement. ``assigned`` is the result of
-    ``waiting.kept_together``.
+    Return ``None`` if the hints are unknown, or do not determine the placement. ``assigned`` has the
+    resources whose devices come from one NUMA node if enough are free there (``waiting.kept_together``).
     """
     widths = needed_widths(pod, view.snapshot)
     for taken in _taken_by(arrivals, view):

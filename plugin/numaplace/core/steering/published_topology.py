@@ -89,7 +89,8 @@ def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, 
 def with_marker(hints: ProvidersHints, withheld: Withheld, topology: NumaTopology) -> ProvidersHints:
     """Add the marker's hints to a container's hints, because the models of the managers omit the marker.
 
-    Hints that are not preferred are omitted: a marker has topology only if a preferred hint wins.
+    Only the marker's preferred hints are added. Its other hints do not matter, because numaplace publishes
+    markers with topology only if it predicts that the Topology Manager will select a preferred hint.
     """
     nodes = marker_nodes(withheld.get(MARKER, 0), topology)
     if not nodes:

@@ -42,8 +42,8 @@ def filter_providers_hints(providers_hints: ProvidersHints) -> tuple[ResourceHin
     """Flatten the providers' hints to one entry per resource (``filterProvidersHints``).
 
     A provider without resources has no preference. The same is true of a resource whose hints are ``None``.
-    Both get a preferred hint for any NUMA node. A resource with an empty list of hints cannot be allocated.
-    It gets a hint for any NUMA node that is not preferred.
+    Both get a preferred hint that accepts any NUMA node. A resource with an empty list of hints cannot be
+    allocated. Its hint also accepts any NUMA node, but is not preferred.
     """
     flat: list[ResourceHints] = []
     for provider in providers_hints:

@@ -1,6 +1,7 @@
 """Writes the ``kubelet`` section of a live node's scenario.
 
-The settings come from the kubelet's configuration, or else are inferred from the PodResources API.
+A *scenario* is the simulator's input file (``simulate.scenario``). The section's settings come from the
+kubelet's configuration, or else are inferred from the PodResources API.
 """
 
 from __future__ import annotations
