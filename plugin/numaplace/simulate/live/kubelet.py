@@ -53,7 +53,7 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
     if facts.problem:
         notes.append(f"The running kubelet may have other settings: {facts.problem}.")
     if gate := pod_level_gate(settings):
-        notes.append(f"The feature gate {gate} changes its decisions and is not simulated.")
+        notes.append(f"The feature gate {gate} changes the kubelet's decisions and is not simulated.")
     yield {**policies, **_of(known, RESERVATION_KEYS)}, tuple(notes)
     differs = "The node's reservations differ from that configuration: these are from the PodResources API."
     yield {**policies, **inferred}, (*notes, differs)

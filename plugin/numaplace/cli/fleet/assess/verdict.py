@@ -55,8 +55,10 @@ REDIRECT_SOME = (
     "  kubectl apply -f docs/examples/redirect-vendor-plugins.yaml\n"
     "  kubectl label node {node} {labels}\n"
     "  kubectl numaplace restart-plugins {node} --vendor {vendors}\n"
+    "The first command creates an admission policy. "
     "The policy takes effect after a few seconds, so repeat the last command if doctor advises it. "
-    "Helm does not remove the policy: delete it before you go back (docs/older-clusters.md)."
+    "Helm does not remove the policy: delete it before you remove numaplace or turn the relay off "
+    "(docs/older-clusters.md)."
 )
 REDIRECTION_PRICE = "A node with a redirected plugin lacks its devices while the daemon is unavailable."
 FOREIGN = "numaplace does not choose {resources}, and the estimate assumes that. {reason} (docs/relay.md)."
@@ -158,7 +160,7 @@ def _limits(group: Group) -> Iterator[str]:
         if not kind.unattachable:
             reason = "Name the plugin's socket, unless the resource is in relay.exclude"
         elif kind.aligns:
-            reason = "The kubelet aligns these devices, and pairs need a redirected plugin"
+            reason = "The kubelet aligns these devices. To pair GPUs with nearby NICs, redirect the plugin"
         else:
             reason = (
                 "The chart cannot redirect the plugin, or the resource is in relay.exclude. An aligning "
