@@ -211,7 +211,7 @@ class Facts:
     kubelet_program: str = ""
     node_name: str = ""
     left_plugins: Mapping[AttachRecord, Plugin] = field(default_factory=dict)
-    """The device plugins that a daemon has left without handing their resources back.
+    """The device plugins from which a daemon has detached, but whose resources it has not handed back.
 
     A daemon *attaches* to a plugin by registering the plugin's resource itself. It *hands the resource back*
     by registering the plugin's socket again (``core.attaching``).

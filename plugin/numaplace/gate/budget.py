@@ -1,7 +1,8 @@
 """Limits how much the webhook's concurrent admission reviews may use, in total and per namespace.
 
-An amount is, for example, a number of waiting bindings or of bytes. The limit per namespace keeps the pods of
-one namespace from exhausting a replica of the webhook.
+The webhook may delay the binding of a pod to a node (``gate.decide``). One budget counts the bindings that
+wait, and another counts the bytes of large pod specs. The limit per namespace keeps the pods of one namespace
+from exhausting a replica of the webhook.
 """
 
 from __future__ import annotations

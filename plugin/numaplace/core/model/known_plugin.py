@@ -111,7 +111,7 @@ class KnownPlugin(NamedTuple):
     - It responds to GetPreferredAllocation even if its options do not offer that call.
     """
     races_on_streams: bool = False
-    """Whether it reports devices that fail together on different ListAndWatch streams.
+    """Whether it may report each failure on a different ListAndWatch stream if several devices fail at once.
 
     The kubelet may then apply the lists in the wrong order, and keep some failed devices as healthy.
     """

@@ -25,7 +25,10 @@ from numaplace.core.steering.turn import plan_turn
 
 @dataclass(frozen=True, slots=True)
 class Rehearsal:
-    """The arguments with which ``core.steering.turn.plan_turn`` would plan the next pod's admission."""
+    """The arguments with which ``core.steering.turn.plan_turn`` would plan the next pod's admission.
+
+    ``off`` is a reason not to steer. If it is set, the admission is predicted without steering.
+    """
 
     node: KubeletModel
     state: ManagersState

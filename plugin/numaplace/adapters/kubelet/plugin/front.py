@@ -225,7 +225,7 @@ class FrontRegistration:
                 self._endpoint.unlink()
 
     async def _divert(self) -> bool:
-        """Try to make a kubelet from 1.37 on call the plugin again; return whether an attempt was made.
+        """Try to make the kubelet (1.37 or later) call the plugin again; return whether an attempt was made.
 
         When numaplace ends its stream, the kubelet cancels any call that it has just begun, and rejects the
         pod of that call. So the kubelet should switch to the plugin before the stream ends.

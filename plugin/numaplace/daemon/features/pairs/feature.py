@@ -1,4 +1,4 @@
-"""Finds the kind and the PCI path of devices that vendors' plugins list without them.
+"""Finds the kind and the PCI path of each device for which a vendor's plugin does not report these facts.
 
 It does not matter whether a plugin registers with numaplace or with the kubelet, because the PCI functions
 are found from the device ids.
