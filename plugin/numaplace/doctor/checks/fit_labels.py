@@ -33,8 +33,8 @@ def fit_labels(status: FitLabelsStatus | None) -> Iterator[Finding]:
     if status is not None and status.unlabelled:
         yield Finding.warning(
             "fit-labels-incomplete",
-            "some resources have no fit labels, so the labels neither attract pods for packing, nor keep "
-            "away pods whose requests of these resources do not fit",
+            "some resources have no fit labels, so the scheduler cannot use labels to pack these resources, "
+            "or to avoid this node when a request does not fit",
             ", ".join(status.unlabelled),
             f"use at most {MAX_RESOURCES} resources on a node, with domains of at most {MAX_DOMAIN_LENGTH} "
             "characters",

@@ -45,7 +45,8 @@ def _nodes(facts: Facts) -> Finding:
     if len(topology.nodes) == 1 and packable_gpus({**facts.positions.located, **own}):
         return Finding.ok(
             "one-numa-node",
-            f"{shown}: no pod is split, but goal: pack keeps linked GPUs and whole nodes free for large pods",
+            f"{shown}: no pod spans NUMA nodes, but the Helm value `goal: pack` keeps linked GPUs and whole "
+            "nodes free for large pods",
             f"read from {sysfs}/devices/system/node",
         )
     if len(topology.nodes) == 1:
@@ -214,8 +215,8 @@ def _spread(facts: Facts, resource: ResourceName, devices: tuple[Device, ...]) -
             "devices-on-one-numa-node",
             f"{resource}: all devices are on NUMA node {bearing[0]}: a strategy has nothing to choose",
             shown,
-            "if more cards are in the machine, see the selectors and the check devices; create VFs on the "
-            "PFs of the other NUMA nodes",
+            "if more cards are in the machine, see the selectors and the findings of the devices check; "
+            "create VFs on the PFs of the other NUMA nodes",
         )
     empty = [node for node, count in counts.items() if not count]
     without = f"; none on NUMA {numbers(empty)}" if empty else ""
