@@ -1,4 +1,4 @@
-"""Removes the CPUs that PodResources lists for a container although they are not exclusive.
+"""Removes reserved CPUs from the exclusive CPUs that PodResources lists for a container.
 
 StarlingX's kubelet runs each platform container on the reserved CPUs. If a container requests isolated CPUs,
 that kubelet runs it on a different set of reserved CPUs. The CPU manager records both sets as assignments, so
