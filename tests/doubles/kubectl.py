@@ -4,6 +4,7 @@ import io
 import json
 import re
 from collections import defaultdict
+from types import SimpleNamespace
 from typing import NamedTuple
 from unittest.mock import patch
 from urllib.parse import parse_qsl, urlsplit
@@ -55,8 +56,12 @@ class FakeCluster:
         self.errors = {}
         """kubectl's message by request, such as "list pods", "list all pods", "continue pods" or "exec"."""
         self.unreachable, self.hanging = set(), set()
+        self.slow = set()
+        """On these nodes, only ``numaplace version`` ends in time."""
         self.respond = lambda call: Result(0, "fine\n")
-        self.recreates_pods = False
+        self.after_deletion = lambda pod: None
+        self.deletion_remark = ""
+        """What kubectl prints instead of deleting, if a kuberc makes it ask first or only try."""
         self.execs, self.logs, self.bindings, self.deleted, self.downloaded = [], [], [], [], []
         self.waited_seconds = 0
 
@@ -74,10 +79,13 @@ class FakeCluster:
         console.err.isatty = lambda: terminal
         with (
             patch.multiple(Kubectl, run=self._run, tee=self._tee),
-            patch.object(maintenance, "POLICY_DELAY_SECONDS", 0),
+            patch.object(maintenance, "time", SimpleNamespace(sleep=self._sleep)),
         ):
             code = main.run([*command.split(), *more], env or {}, console)
         return Result(code, console.out.getvalue(), console.err.getvalue())
+
+    def _sleep(self, seconds):
+        self.waited_seconds += seconds
 
     def _tee(self, *words):
         result = self._run(*words)
@@ -112,8 +120,9 @@ class FakeCluster:
             case ("logs", *options):
                 self.logs.append(options)
                 return self._error("log") or Result(0, "{}\n")
-            case ("delete", kind, *_):
-                return self._error(f"delete {kind}") or self._delete(kind, words[words.index("--") + 1 :])
+            case ("delete", kind, *rest):
+                options, names = rest[: rest.index("--")], rest[rest.index("--") + 1 :]
+                return self._error(f"delete {kind}") or self._delete(kind, names, options)
             case ("label", "nodes", *rest):
                 return self._error("patch nodes") or self._unlabel(rest)
         raise AssertionError(f"unexpected: kubectl {words}")
@@ -145,7 +154,7 @@ class FakeCluster:
         return Result(0, json.dumps({"metadata": metadata, "items": items[start:end]}))
 
     def _exec(self, call, limit):
-        if call.node in self.hanging:
+        if call.node in self.hanging or (call.node in self.slow and call.words != ["version"]):
             further_seconds = limit.extension() if limit.extension else 0
             self.waited_seconds += limit.seconds + further_seconds
             raise TimeoutError
@@ -156,10 +165,19 @@ class FakeCluster:
         remark = f"command terminated with exit code {result.code}\n" if result.code else ""
         return Result(result.code, result.out, result.err + remark)
 
-    def _delete(self, kind, names):
+    def _delete(self, kind, names, options):
+        if not names:
+            return Result(1, err="error: resource(s) were provided, but no name was specified\n")
+        if self.deletion_remark:
+            return Result(0, f"{self.deletion_remark}\n")
         self.deleted += names
-        if kind == "pod" and not self.recreates_pods:
-            self.objects["pods"].remove(self.named("pods", *names))
+        if kind == "pod":
+            pod = self.named("pods", *names)
+            assert options[options.index("--namespace") + 1] == pod["metadata"]["namespace"]
+            if pod["spec"]["nodeName"] in self.hanging and "--wait=false" not in options:
+                return Result(1, err="error: timed out waiting for the condition\n")
+            self.objects["pods"].remove(pod)
+            self.after_deletion(pod)
         return Result(0, "".join(f'{kind} "{name}" deleted\n' for name in names))
 
     def _unlabel(self, words):

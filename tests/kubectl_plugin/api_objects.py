@@ -29,7 +29,7 @@ def node(name, resources="", *, labels=(), kubelet="v1.34.3", ready="True"):
         "allocatable": {key: allocatable for key, allocatable, _ in amounts},
         "capacity": {key: capacity for key, _, capacity in amounts},
         "nodeInfo": {"kubeletVersion": kubelet},
-        "conditions": [{"type": "Ready", "status": ready}],
+        "conditions": [{"type": "MemoryPressure", "status": "False"}, {"type": "Ready", "status": ready}],
     }
     return item("Node", name, labels=dict.fromkeys(labels, "1"), spec={}, status=status)
 

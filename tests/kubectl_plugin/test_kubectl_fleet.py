@@ -49,11 +49,25 @@ def test_a_live_daemon_answers_beside_dead_nodes(command):
     assert re.findall(r"node (n\d)", done.err) == ["n2", "n3"]
 
 
+@pytest.mark.parametrize(("named", "asked"), [("", "n3"), ("n2", "n2"), ("n1", "n3")])
+def test_a_named_daemon_is_asked_first_and_otherwise_the_oldest_that_runs(named, asked):
+    terminating = changed(daemon("n1"), metadata=TERMINATING)
+    cluster = FakeCluster(terminating, daemon("n2", generation=3), daemon("n3", generation=2))
+    cluster.plugin(f"report {named}")
+    assert [call.node for call in cluster.execs] == [asked]
+
+
 def test_a_fleet_that_hangs_costs_a_bounded_time():
     names = {f"n{number}" for number in range(40)}
     cluster = FakeCluster(*map(daemon, names))
     cluster.hanging = names
     assert (cluster.plugin("report").code, cluster.waited_seconds) == (1, 5 * 45)
+
+
+def test_a_slow_daemon_that_responds_gets_five_minutes_and_more_for_a_large_fleet():
+    cluster = FakeCluster(*map(daemon, ["n1", "n2", "n3", "n4"]))
+    cluster.slow = {"n1"}
+    assert (cluster.plugin("report --timeout 20s").code, cluster.waited_seconds) == (0, 10 + 300 + 4 + 20)
 
 
 @pytest.mark.parametrize(("code", "remark"), [(1, ""), (137, "command terminated with exit code 137\n")])
@@ -71,6 +85,32 @@ def test_nodes_lists_the_pods_if_no_daemon_can_be_read(state, forbidden):
     done = cluster.plugin("nodes")
     assert (done.code, done.out.split()[4:7]) == (0, ["n1", "np-n1", "Running"])
     assert cluster.plugin("nodes -o json").code != 0
+
+
+def test_the_list_of_pods_has_the_named_nodes_and_their_states():
+    terminating = changed(daemon("n3", state="dead"), metadata=TERMINATING)
+    cluster = FakeCluster(daemon("n1"), daemon("n2"), terminating)
+    cluster.forbid("exec")
+    assert [row.split() for row in cluster.plugin("nodes n2 n3").out.splitlines()[1:]] == [
+        ["n2", "np-n2", "Running", "true"],
+        ["n3", "np-n3", "deleting/Running", "false"],
+    ]
+
+
+def test_a_daemon_in_a_crash_loop_is_not_asked():
+    cluster = FakeCluster(daemon("n1", state="crashing"))
+    assert ("no daemon is ready" in cluster.plugin("report").err, cluster.execs) == (True, [])
+
+
+def test_a_watch_of_fit_lists_no_workloads():
+    def interrupt(_):
+        raise KeyboardInterrupt
+
+    cluster = FakeCluster(daemon("n1"), pod("job", "n1"))
+    cluster.respond = interrupt
+    with pytest.raises(KeyboardInterrupt):
+        cluster.plugin("fit gpu=8 --watch")
+    assert cluster.downloaded == ["np-n1"]
 
 
 def test_each_daemon_is_asked_if_they_cannot_read_each_other():
@@ -162,6 +202,14 @@ def test_each_field_of_a_pod_reaches_its_column():
         host_paths="models",
     )
     assert read_listing(lines).cluster.free["n1"]["cpu"] == 16_000 - 250 - 3_100
+
+
+def test_an_owner_that_is_no_controller_would_not_replace_its_pod():
+    owners = [{"kind": "ReplicaSet", "name": "web"}]
+    cluster = FakeCluster(daemon("n1"), changed(pod("web", None), metadata={"ownerReferences": owners}))
+    cluster.plugin("fit gpu=8")
+    (read,) = read_listing(cluster.execs[0].appendix).cluster.pending
+    assert (read.owner, read.unchecked) == (None, ())
 
 
 def test_fit_gets_nodes_budgets_pending_pods_and_the_context():

@@ -70,6 +70,7 @@ def test_several_nodes_give_one_document_and_the_highest_code(output, read):
     [
         (daemon("n1", "old"), "old"),
         (daemon("n1", "old", state="crashing"), "new"),
+        (daemon("n1", "old", state="dead"), "new"),
         (changed(daemon("n1", "old"), metadata=TERMINATING), "new"),
         (changed(daemon("n1", "old"), status={"phase": "Failed"}), "new"),
     ],
@@ -101,6 +102,12 @@ def test_a_failure_names_its_cause(command, forbidden, text):
     cluster.forbid(*forbidden)
     done = cluster.plugin(command)
     assert (done.code, done.out, done.err.count(text)) == (1, "", 1)
+
+
+@pytest.mark.parametrize(("nodes", "ending"), [(20, " n19."), (23, " n19 and 3 more.")])
+def test_a_message_names_at_most_twenty_nodes(nodes, ending):
+    cluster = FakeCluster(*(daemon(f"n{number:02}") for number in range(nodes)))
+    assert ending in cluster.plugin("inspect").err
 
 
 @pytest.mark.parametrize(
