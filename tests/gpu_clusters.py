@@ -5,40 +5,47 @@ A node has four PCIe switches, each with a GPU and a NIC. Switches 0 and 1 are o
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import servers
 from numaplace.core.model.device import Device
+from numaplace.core.model.names import Unit
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.view import NodeView
 
-GPU, NIC = "nvidia.com/gpu", "mellanox.com/gpu_rdma"
+GPU, NIC, SHARED_NIC = "nvidia.com/gpu", "mellanox.com/gpu_rdma", "rdma/hca_shared_devices_a"
 TOPOLOGY = NumaTopology((0, 1), {0: frozenset({0}), 1: frozenset({1})})
 
 
 @dataclass(frozen=True)
 class Node:
-    """``pods`` are such as ``G0 G2 N0, G1``: the devices of each pod. ``unhealthy`` names devices too."""
+    """``pods`` are such as ``G0 G2 N0, G1``: the devices of each pod.
+
+    ``unhealthy`` and ``unlocated`` name devices too. ``renamed`` has the devices of further resources.
+    """
 
     pods: str = ""
     resource: str = GPU
     unhealthy: str = ""
     flat_bus: bool = False
-    gpus_are_located: bool = True
+    unlocated: str = ""
+    renamed: dict[str, str] = field(default_factory=dict)
 
     def view(self):
         devices = {self.resource: {}, NIC: {}}
         for card in servers.functions(["(GN) (GN)"] * 2):
             is_gpu = card.letter == "G"
-            is_located = self.gpus_are_located or not is_gpu
-            devices[self.resource if is_gpu else NIC][card.name] = Device(
+            is_located = card.name not in self.unlocated
+            resource = self.renamed.get(card.name, self.resource if is_gpu else NIC)
+            devices.setdefault(resource, {})[card.name] = Device(
                 card.name,
                 (card.numa,) if is_located else (),
                 healthy=card.name not in self.unhealthy,
                 pci_path=card.path if is_located else (),
                 kind=DeviceKind.GPU if is_gpu else DeviceKind.NIC,
+                unit=Unit.TICKET if resource == SHARED_NIC else None,
             )
         blocks = {
             id_: DeviceBlock(resource, (id_,), device.nodes)
@@ -64,6 +71,6 @@ CLUSTERS = {
     "only far NICs": [Node("G0 N1")],
     "flat": [Node("G0 N0", flat_bus=True), Node("G0 N2", flat_bus=True)],
     "partly flat": [Node("G0 N0, G1 N2, G3 N3", flat_bus=True), Node("G0 N0")],
-    "unlocated": [Node("G0 G2 N0", gpus_are_located=False)],
+    "unlocated": [Node("G0 G2 N0", unlocated="G0 G1 G2 G3")],
     "no data": [None],
 }

@@ -7,7 +7,7 @@ import json
 import textwrap
 
 import pytest
-from gpu_clusters import CLUSTERS, TOPOLOGY, Node
+from gpu_clusters import CLUSTERS, SHARED_NIC, TOPOLOGY, Node
 from numaplace.api.codec import encode
 from numaplace.api.state import DRA, InactiveFeature, State, numa_nodes_of
 from numaplace.cli.console import Console
@@ -86,8 +86,42 @@ def test_a_node_with_unseen_claims_is_not_empty(run):
     assert "Empty GPU nodes: unknown." in run([node], "report")
 
 
-def test_free_shares_are_named(run):
+@pytest.mark.parametrize("unit", ["time-slice", "instance"])
+def test_free_shares_are_named(run, unit):
     whole = state(Node("G0"))
-    assert "in use: 6, including 3 shares of cards." in run(
-        [whole, whole.replace("whole", "time-slice")], "report"
-    )
+    shared = whole.replace("whole", unit)
+    assert "in use: 9, including 6 shares of cards." in run([shared, whole, shared], "report")
+
+
+SECOND_MODEL = {"G3": "nvidia.com/H100"}
+
+
+@pytest.mark.parametrize(
+    ("node", "empty", "free"),
+    [
+        pytest.param(Node(unhealthy="G0 G1 G2 G3"), (0, 0), 0, id="all have failed"),
+        pytest.param(Node(unhealthy="G3", renamed=SECOND_MODEL), (1, 1), 0, id="one resource has failed"),
+        pytest.param(Node("G3", renamed=SECOND_MODEL), (0, 1), 3, id="one resource is in use"),
+        pytest.param(Node("G0", renamed=SECOND_MODEL), (0, 1), 3, id="both have free GPUs"),
+    ],
+)
+def test_a_nodes_room_counts_the_healthy_gpus_of_all_resources(run, node, empty, free):
+    figures = json.loads(run([state(node)], "report", "-o", "json"))["figures"]
+    nodes = figures["emptyGpuNodes"]
+    assert ((nodes["count"], nodes["total"]), figures["freeGpusOnNodesInUse"]) == (empty, free)
+
+
+@pytest.mark.parametrize(
+    ("node", "near", "split"),
+    [
+        (Node("G0 G1 N0, G2 N2 N3", unlocated="G0 G1 G2 G3"), (None, 0, 2), (None, 0, 2)),
+        (Node("G0 G1 N0 N1, G2 N2", unlocated="G0 G1"), (1, 1, 2), (0, 1, 1)),
+        (Node("G0 N0, G2 N2", unlocated="G0", flat_bus=True), (None, 0, 2), (0, 1, 1)),
+        (Node("G0 G1 N2", unlocated="G0"), (0, 1, 0), (1, 1, 0)),
+        (Node("G3 N3", unlocated="G0 N3", renamed=SECOND_MODEL | {"N3": SHARED_NIC}), (0, 0, 0), (0, 1, 0)),
+    ],
+)
+def test_only_containers_with_an_unlocated_device_are_unknown(run, node, near, split):
+    """The figures are (count, total, unknown). A shared RDMA device has no position to know."""
+    figures = json.loads(run([state(node)], "report", "-o", "json"))["figures"]
+    assert [tuple(figures[name].values()) for name in ("gpusWithNearNic", "splitContainers")] == [near, split]
