@@ -85,12 +85,12 @@ def unavailable_gpus(node: Node) -> list[Resource]:
 
 
 def would_forget_failure(plugin: Plugin, node: Node) -> bool:
-    """Return whether a restart of the plugin would offer a failed GPU again.
+    """Return whether a restart of NVIDIA's plugin would offer a failed GPU again.
 
     7 of 8 allocatable GPUs show a failure. 0 of 8 is also the state for five minutes after the kubelet has
     lost a plugin. Where numaplace can have caused that, the restart is the repair.
     """
-    if not (plugin.is_nvidia and unavailable_gpus(node)):
+    if not unavailable_gpus(node):
         return False
     can_be_lost = plugin.is_redirected or node.needs_hand_back
     return any(resource.allocatable for resource in _gpus(node)) or not can_be_lost

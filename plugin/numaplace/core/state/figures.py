@@ -71,12 +71,9 @@ def near_gpus(snapshot: Snapshot, located: LocatedResources, *, flat_bus: bool) 
     total = sum(team.gpus for team in judged)
     unknown = 0
     if unlocated := without_pci_path(located):
-        left_out = (
-            team
-            for pod in snapshot.pods
-            for team in teams_of(pod, kinds_of(located))
-            if not any(one.pod is pod and one.team == team for one in judged)
-        )
+        teams = (team for pod in snapshot.pods for team in teams_of(pod, kinds_of(located)))
+        judged_teams = {one.team for one in judged}
+        left_out = (team for team in teams if team not in judged_teams)
         unknown = sum(_unlocated_pairs(team, located, unlocated=unlocated) for team in left_out)
     if flat_bus:
         return Figure(unknown=total + unknown)

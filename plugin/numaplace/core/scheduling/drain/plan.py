@@ -161,7 +161,7 @@ class Planner:
 
         for group in sorted(groups, key=rank):
             others = [other for other in groups if other is not group]
-            if others and self._is_freed(candidate.node, others):
+            if self._is_freed(candidate.node, others):
                 groups = others
         return groups
 
