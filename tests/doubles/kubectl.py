@@ -13,6 +13,7 @@ from kubectl_numaplace import main
 from kubectl_numaplace.commands import maintenance
 from kubectl_numaplace.console import Console, Result
 from kubectl_numaplace.kubectl import Kubectl
+from kubectl_numaplace.records.fields import value_of
 
 FORBIDDEN = 'Error from server (Forbidden): User "asker" cannot use this resource'
 EXPIRED = "Error from server (Expired): The provided continue parameter is too old"
@@ -40,10 +41,10 @@ def matches(item, *, labels="", fields=""):
         section, key = path.split(".")
         return item.get(section, {}).get(key, "")
 
-    for selector, value_of in ((labels, item["metadata"].get("labels", {}).get), (fields, field)):
+    for selector, look_up in ((labels, item["metadata"].get("labels", {}).get), (fields, field)):
         for term in filter(None, selector.split(",")):
             key, operator, wanted = re.fullmatch(r"([^!=]+)(!=|=|)(.*)", term).groups()
-            value = value_of(key)
+            value = look_up(key)
             if not {"=": value == wanted, "!=": value != wanted, "": value is not None}[operator]:
                 return False
     return True
@@ -102,7 +103,7 @@ class FakeCluster:
                 return self._page(urlsplit(url))
             case ("get", "pod", *_, "--", name) | ("get", "node", name, *_):
                 plural = f"{words[1]}s"
-                return self._error(f"get {plural}") or Result(0, json.dumps(self.named(plural, name)))
+                return self._error(f"get {plural}") or self._object(plural, name, words)
             case ("get", plurals, *options, "--output", "json"):
                 kinds, labels = plurals.split(","), "".join(options[1:])
                 items = [one for kind in kinds for one in self.objects[kind] if matches(one, labels=labels)]
@@ -133,6 +134,12 @@ class FakeCluster:
 
     def _error(self, *requests):
         return next((Result(1, err=f"{self.errors[one]}\n") for one in requests if one in self.errors), None)
+
+    def _object(self, plural, name, words):
+        found, namespace = self.named(plural, name), value_of("--namespace", words)
+        if "--namespace" in words and namespace != found["metadata"]["namespace"]:
+            return Result(1, err=f'Error from server (NotFound): {plural} "{name}" not found\n')
+        return Result(0, json.dumps(found))
 
     def _page(self, url):
         namespace, plural = re.search(r"/v1(?:/namespaces/([^/]+))?/(\w+)$", url.path).groups()
@@ -173,7 +180,7 @@ class FakeCluster:
         self.deleted += names
         if kind == "pod":
             pod = self.named("pods", *names)
-            assert options[options.index("--namespace") + 1] == pod["metadata"]["namespace"]
+            assert value_of("--namespace", options) == pod["metadata"]["namespace"]
             if pod["spec"]["nodeName"] in self.hanging and "--wait=false" not in options:
                 return Result(1, err="error: timed out waiting for the condition\n")
             self.objects["pods"].remove(pod)

@@ -27,6 +27,7 @@ def test_a_bound_pod_goes_to_the_daemon_of_its_node_in_any_namespace():
     (call,) = cluster.execs
     assert call.words == ["explain", "--config", FILE, "--filename", "-", "--namespace", "team"]
     assert (call.node, json.loads(*call.stdin)) == ("n1", REJECTED)
+    assert 'pods "train" not found' in cluster.plugin("-n other explain pod/train").err
 
 
 @pytest.mark.parametrize("words", [["train"], ["-f", "{}"], ["--filename={}"], ["-f{}"]])
