@@ -308,10 +308,12 @@ def test_two_services_cannot_count_on_the_same_room(fit):
     assert "ml/web-0 could lose its room" in problem(fit(cluster))
 
 
-@pytest.mark.parametrize(("free", "has_room"), [((3, 3), True), ((3, 1), False)])
-def test_an_earlier_replica_can_take_the_only_aligned_room(fit, free, has_room):
+@pytest.mark.parametrize(
+    ("free", "gpus", "has_room"), [((3, 3), 2, True), ((3, 1), 2, False), ((4, 0), 3, False)]
+)
+def test_an_earlier_replica_can_take_the_only_aligned_room(fit, free, gpus, has_room):
     cluster = chat_cluster((2, 0), b={"free": free})
-    cluster.service("web", "a", (0, 2))
+    cluster.service("web", "a", (0, gpus))
     assert bool(fit(cluster)["plan"]) == has_room
 
 
@@ -399,7 +401,8 @@ def test_replicas_without_labels_are_not_selected_by_the_labels_that_they_lack(f
 
 def test_a_failed_replica_is_listed_because_the_drain_deletes_it(fit):
     cluster = chat_cluster(b={"free": (1, 0)})
-    cluster.pod("chat-old", "a", (1, 0), phase="Failed")
+    owner = {"kind": "ReplicaSet", "name": "chat", "blockOwnerDeletion": True}
+    cluster.pod("chat-old", "a", (1, 0), phase="Failed", owner=owner)
     assert evicted(fit(cluster)) == ["chat-0", "chat-old"]
 
 
