@@ -51,7 +51,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: numaplace
-          image: registry.example.com/numaplace:0.8.0
+          image: registry.example.com/numaplace:0.9.0
           args: [run, --config, /etc/numaplace/config.yaml]
           ports:
             - {name: http, containerPort: 9477}

@@ -68,8 +68,8 @@
 - {command: numaplace doctor --config /etc/numaplace/config.yaml, test: "e2e/test_doctor.py::test_healthy_node"}
 
 - {command: git clone <this repository> numaplace && cd numaplace, not run: The address of the repository is the reader's own.}
-- {command: "docker build --platform linux/amd64 -t registry.example.com/numaplace:0.8.0 .", not run: It needs docker; e2e/cluster/image.sh builds the same Dockerfile with buildah.}
-- {command: "docker push registry.example.com/numaplace:0.8.0", not run: The registry is the reader's own.}
+- {command: "docker build --platform linux/amd64 -t registry.example.com/numaplace:0.9.0 .", not run: It needs docker; e2e/cluster/image.sh builds the same Dockerfile with buildah.}
+- {command: "docker push registry.example.com/numaplace:0.9.0", not run: The registry is the reader's own.}
 - {command: apt-get install -y python3 python3-venv git, not run: It changes the machine; .ci/run installs the same packages.}
 - {command: python3 -m venv /opt/numaplace, not run: It changes the machine; the Dockerfile has an equivalent step.}
 - {command: /opt/numaplace/bin/pip install --require-hashes -r requirements/run.lock, not run: It changes the machine; the Dockerfile has an equivalent step.}
