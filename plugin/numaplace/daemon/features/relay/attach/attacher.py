@@ -358,7 +358,8 @@ class Attacher:
         results = await asyncio.gather(
             *(self._try_to_attach(name, owners, kubelet=kubelet, devices=devices[name]) for name in vacant)
         )
-        obstacles = {one.resource: one for one in results if one}
+        # In the meantime, a reload may have excluded a resource, or its plugin may have been redirected.
+        obstacles = {one.resource: one for one in results if one and self._is_wanted(one.resource)}
         for name, obstacle in obstacles.items():
             if obstacle != self._obstacles.get(name):
                 self._report.not_attached(name, obstacle.code, obstacle.reason)
