@@ -364,6 +364,14 @@ def test_the_fewest_replicas_are_evicted_for_the_requests_cpus(fit):
     assert evicted(fit(cluster, "gpu=4,cpu=9")) == ["chat-0", "web-0", "web-1"]
 
 
+def test_one_service_of_two_replicas_is_evicted_rather_than_three_single_replicas(fit):
+    """One replica of ``chat`` would make room, but the selector evicts both."""
+    cluster = chat_cluster((1, 0), (1, 0), b={"free": (2, 2)})
+    for app in ("web", "mail", "search", "speech"):
+        cluster.service(app, "a", (0, 1))
+    assert evicted(fit(cluster, "gpu=3")) == ["chat-0", "chat-1"]
+
+
 def test_the_request_must_fit_beside_pods_without_devices(fit):
     cluster = chat_cluster(requests={"cpu": "8"})
     cluster.pod("database-0", "a", requests={"cpu": "32"})
@@ -683,6 +691,17 @@ def test_free_gpus_hide_a_plan_only_if_the_pods_other_devices_are_near_them(fit,
 
 def test_a_node_with_unused_vfs_is_not_empty(fit):
     plan = fit(with_vfs("a", "b"), f"gpu=4,{VF}=1")["plan"]
+    assert [(pod["name"], pod["roomOn"]) for pod in plan["pods"]] == [("chat-0", ["b"])]
+
+
+def test_replicas_may_move_to_a_node_that_lacks_the_requested_resource(fit):
+    """The replica has the CPUs that a pod with a VF needs. Only ``a`` has VFs, so ``b`` is not kept empty."""
+    cluster = ListedCluster()
+    cluster.node("a", allocatable=SMALL | {VF: "8"})
+    cluster.states["a"]["devices"] += [{"resource": VF, "numaNodes": [n], "healthy": 4} for n in (0, 1)]
+    cluster.node("b")
+    cluster.service("chat", "a", (1, 0), requests={"cpu": "12"})
+    plan = fit(cluster, f"{VF}=1,cpu=8")["plan"]
     assert [(pod["name"], pod["roomOn"]) for pod in plan["pods"]] == [("chat-0", ["b"])]
 
 
