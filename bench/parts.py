@@ -169,6 +169,9 @@ def printed_figures(command: Sequence[str], env: Mapping[str, str]) -> dict[str,
     if done.returncode:
         raise RuntimeError(f"{command}: {done.stdout[-4000:]}")
     found = re.findall(r"^figure (\w+): ([\d.]+) \w+ \(alone ([\d.]+)\)", done.stdout, re.MULTILINE)
+    # A part can run several suites of many minutes each. If a later suite fails, these figures are not lost.
+    for key, ours, alone in found:
+        print(f"bench: {key} is {ours}, beside {alone}", file=sys.stderr)
     return {key: (float(ours), float(alone)) for key, ours, alone in found}
 
 
