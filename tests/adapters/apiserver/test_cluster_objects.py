@@ -75,6 +75,28 @@ def test_packed_replicas_and_a_nodes_own_pods(owner, labels, expected) -> None:
     pod["metadata"] |= {"labels": labels, "ownerReferences": [{"kind": owner}]}
     found = specs(*POD.read_page(text(pod)).items)["p"]
     assert (found.is_replica, found.is_packed) == expected
+    assert found.belongs_to_node == (owner != "ReplicaSet")
+
+
+@pytest.mark.parametrize(("field", "expected"), [("f:nodeName", True), ("f:nodeSelector", False)])
+def test_a_pod_that_was_created_with_a_node_name_belongs_to_the_node(field, expected) -> None:
+    pod = pod_json("p", {"a.com/x": "1"})
+    pod["metadata"]["managedFields"] = [
+        {"manager": "kubectl", "fieldsV1": {"f:spec": {field: {}}}},
+        {"manager": "kube-scheduler", "fieldsV1": {"f:status": {"f:nominatedNodeName": {}}}},
+    ]
+    assert specs(*POD.read_page(text(pod)).items)["p"].belongs_to_node == expected
+
+
+def test_a_pod_starts_with_its_binding_until_the_kubelet_reports_it() -> None:
+    told, pod = Told(), pod_json("p", {"a.com/x": "1"})
+    scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": "1970-01-01T00:01:00Z"}
+    times = []
+    for status in ({}, {"conditions": [scheduled]}, {"startTime": "1970-01-01T00:02:00Z"}):
+        pod["status"] |= status
+        told.see("MODIFIED", pod)
+        times.append(told.store.specs.pods["default", "p"].started_seconds)
+    assert times == [0, 60, 120]
 
 
 @pytest.mark.parametrize(

@@ -54,8 +54,11 @@ class Node(Machine):
         for running in list(self.kubelet.pods.values()):
             self.kubelet.admit(running)
 
+    def specs(self):
+        return Specs({one.key: one for one in self.kubelet.pods.values()}, self.initialized)
+
     def known(self, unlisted=None):
-        specs = Specs({one.key: one for one in self.kubelet.pods.values()}, self.initialized)
+        specs = self.specs()
         return known_state(
             self.model, self.snapshot(), specs=specs, unlisted=unlisted or {}, started_seconds=self.started
         )

@@ -60,6 +60,15 @@ def test_a_restarted_kubelet_holds_the_memory_of_a_finished_init_container_again
     assert not node.run(large, withheld={GPU: 0b01}).admitted
 
 
+@pytest.mark.parametrize(("started_seconds", "steers"), [(201, True), (200, False), (0, False)])
+def test_a_pod_that_waited_during_the_kubelet_s_restart_was_admitted_once(started_seconds, steers):
+    node = Node()
+    node.restart()
+    waited = replace(pod("p", (1, 1, 1), init=[(1, 10, 1)]), started_seconds=started_seconds)
+    node.run(waited, withheld={GPU: 0b01})
+    assert node.turn(pod("large", (1, 8, 1))).steers == steers
+
+
 def test_an_app_container_may_leave_the_hyperthread_of_its_init_container():
     node = Node(replace(HARDWARE, threads=2))
     node.run(pod("p", (2, 1, 1), init=[(1, 1, 1)]), withheld={GPU: 0b01})

@@ -62,6 +62,9 @@ _Text = Annotated[str, msgspec.Meta(min_length=1)]
 _NOTHING = msgspec.Raw(b"{}")
 
 _REDIRECTION = re.compile(rb'numaplace/(device-plugins/?|kubelet\.sock)"')
+_SETS_NODE_NAME = re.compile(rb'"f:nodeName"')
+_OWNERS_ON_NODE = frozenset({"DaemonSet", "Node"})
+"""The kinds that own a pod of one particular node. The owner of a static pod's mirror is its Node."""
 
 
 class _ListMeta(msgspec.Struct, rename="camel"):
@@ -110,6 +113,7 @@ class _Meta(msgspec.Struct, rename="camel"):
     labels: _Labels | None = None
     creation_timestamp: str | None = None
     owner_references: list[_Owner] | None = None
+    managed_fields: msgspec.Raw = _NOTHING
 
 
 class _ContainerClaim(msgspec.Struct):
@@ -177,9 +181,10 @@ class _Volumes(msgspec.Struct):
     volumes: list[_Volume] | None = None
 
 
-class _Condition(msgspec.Struct):
+class _Condition(msgspec.Struct, rename="camel"):
     type: str = ""
     status: str = ""
+    last_transition_time: str | None = None
 
 
 class _ContainerStatus(msgspec.Struct, rename="camel"):
@@ -193,6 +198,7 @@ class _Status(msgspec.Struct, rename="camel"):
     reason: str | None = None
     message: str | None = None
     qos_class: str | None = None
+    start_time: str | None = None
     address: str | None = msgspec.field(default=None, name="podIP")
     resource_claim_statuses: tuple[_PodClaim, ...] | None = None
     extended_resource_claim_status: _ExtendedClaim | None = None
@@ -212,6 +218,15 @@ class _Status(msgspec.Struct, rename="camel"):
             (condition.type, condition.status) == ("PodResizePending", "True")
             for condition in self.conditions or ()
         )
+
+    @property
+    def started(self) -> str:
+        """When the kubelet first reported the pod, or until then when it was bound; empty if neither is set.
+
+        A restarted kubelet keeps ``startTime``.
+        """
+        scheduled = (one.last_transition_time for one in self.conditions or () if one.type == "PodScheduled")
+        return self.start_time or next(scheduled, None) or ""
 
 
 class _Pod(msgspec.Struct):
@@ -249,7 +264,9 @@ class KnownPod:
     - ``guaranteed`` is true if the QoS class is Guaranteed. It is ``None`` if the status has no class.
     - ``annotations`` has only numaplace's own annotations.
     - ``created`` is the unparsed ``creationTimestamp``, and ``address`` is the pod's IP.
+    - ``started`` is the unparsed time of ``Pod.started_seconds``.
     - ``owner`` is the UID of the pod's first owner, if it has one.
+    - ``belongs_to_node`` is as in ``Pod``.
     - ``generated_claims`` and ``extended_claim`` are the status fields that name its ResourceClaims.
     - ``resizing`` is the pod's status while a resize is pending, and ``None`` otherwise.
     - ``is_replica`` is true if the pod belongs to a long-running service (``core.scheduling.choice``).
@@ -268,8 +285,10 @@ class KnownPod:
     guaranteed: bool | None = None
     annotations: Mapping[str, str] = field(default_factory=dict)
     created: str = ""
+    started: str = ""
     address: str = ""
     owner: str = ""
+    belongs_to_node: bool = False
     generated_claims: tuple[_PodClaim, ...] = ()
     extended_claim: _ExtendedClaim | None = None
     resizing: _Status | None = None
@@ -286,7 +305,7 @@ class KnownPod:
         """A hash of the spec and related fields. While it stays the same, ``read`` need not be repeated."""
         digest = hashlib.blake2b(memoryview(self.spec), digest_size=16)
         others = (self.uid, sorted(self.annotations.items()), self.generated_claims, self.extended_claim)
-        digest.update(repr(others).encode(errors="replace"))
+        digest.update(repr((*others, self.started)).encode(errors="replace"))
         if status := self.resizing:
             allocated = status.container_statuses, status.init_container_statuses, status.allocated_resources
             digest.update(msgspec.json.encode(allocated))
@@ -329,6 +348,8 @@ class KnownPod:
                 overhead=_amounts(spec.overhead),
                 annotations=self.annotations,
                 created_seconds=_unix_seconds(self.created),
+                started_seconds=_unix_seconds(self.started),
+                belongs_to_node=self.belongs_to_node,
                 is_replica=self.is_replica,
                 is_packed=self.is_packed,
                 batch_scheduler=batch_scheduler_of(
@@ -445,8 +466,10 @@ def _known(item: _Pod) -> KnownPod | None:
         guaranteed=status.qos_class == QosClass.GUARANTEED if status.qos_class else None,
         annotations=our_annotations(entries_of(meta.annotations)),
         created=meta.creation_timestamp or "",
+        started=status.started,
         address=status.address or "",
         owner=meta.owner_references[0].uid[:253] if meta.owner_references else "",
+        belongs_to_node=_belongs_to_node(meta),
         generated_claims=status.resource_claim_statuses or (),
         extended_claim=status.extended_resource_claim_status,
         resizing=status if status.resize_pending else None,
@@ -456,9 +479,20 @@ def _known(item: _Pod) -> KnownPod | None:
     )
 
 
+def _belongs_to_node(meta: _Meta) -> bool:
+    """Return whether the pod's owner or its creator has fixed its node.
+
+    Each bound pod has ``spec.nodeName``. But a binding sets that field without a field manager, so the
+    managed fields name it only if the pod was created with it.
+    """
+    if any(owner.kind in _OWNERS_ON_NODE for owner in meta.owner_references or ()):
+        return True
+    return _SETS_NODE_NAME.search(memoryview(meta.managed_fields)) is not None
+
+
 def _is_replica(item: _Pod) -> bool:
     """Return whether the pod is a replica. DaemonSet pods and static pods are not: they belong to a node."""
-    kinds = {owner.kind for owner in item.metadata.owner_references or ()} - {"DaemonSet", "Node"}
+    kinds = {owner.kind for owner in item.metadata.owner_references or ()} - _OWNERS_ON_NODE
     if not kinds:
         return False
     try:

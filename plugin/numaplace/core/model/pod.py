@@ -93,8 +93,11 @@ class Pod:
     - ``qos`` is computed once from the containers' CPU and memory, because the managers read it for each
       container. It ignores pod-level resources.
 
-    Three fields are known only for pods that come from the API server:
+    These fields are known only for pods that come from the API server:
 
+    - ``started_seconds`` is the Unix time of the pod's first admission, or 0 if it is not known.
+    - ``belongs_to_node`` says that the pod could run on no other node: it is a static pod, the pod of a
+      DaemonSet, or was created with ``spec.nodeName``.
     - ``is_replica`` says that the pod is a replica of a long-running service.
     - ``is_packed`` says that the pod asks for, or was given, a node affinity that prefers fuller nodes. The
       pod's labels show this (``Choice.PACK`` in ``core.scheduling.choice``).
@@ -114,6 +117,8 @@ class Pod:
     claims: tuple[ClaimRef, ...] = ()
     host_network: bool = False
     privileged: tuple[str, ...] = ()
+    started_seconds: int = field(default=0, compare=False)
+    belongs_to_node: bool = field(default=False, compare=False)
     is_replica: bool = field(default=False, compare=False)
     is_packed: bool = field(default=False, compare=False)
     batch_scheduler: str | None = field(default=None, compare=False)

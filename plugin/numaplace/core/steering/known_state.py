@@ -37,21 +37,18 @@ def known_state(
 
     ``unlisted`` has the devices that the kubelet may have allocated but does not list. ``admitting`` names
     the pods that may still be under admission, so that their List entries are incomplete.
-
-    ``started_seconds`` is a Unix time by which the kubelet had started. A pod that was created before that
-    time may have been admitted a second time, after a kubelet restart. In that case the kubelet keeps the
-    memory of the pod's finished init containers allocated.
+    ``started_seconds`` is as in ``held_by_init_containers``.
     """
     if snapshot is None or node.cpu is None or node.memory is None:
         return NOT_KNOWN
-    found: list[Unseen] = []
-    for use in snapshot.pods:
-        pod = None if use.key in admitting else specs.pods.get(use.key)
-        if pod is not None and pod.init_containers:
-            older = pod.created_seconds <= started_seconds
-            released = use.key in specs.initialized and not older
-            unseen = unseen_of(node, pod, _possible_nodes(node, snapshot, pod, use), readmitted=older)
-            found += (one for one in unseen if not (released and is_memory(one.resource)))
+    found = [
+        unseen
+        for use in snapshot.pods
+        if use.key not in admitting
+        for unseen in held_by_init_containers(
+            node, snapshot, use, specs=specs, started_seconds=started_seconds
+        )
+    ]
     for resource, ids in unlisted.items():
         kept = sum(one.most for one in found if one.resource == resource)
         if len(ids) > kept and (unknown := unlisted_in(snapshot, {resource: ids})):
@@ -61,6 +58,25 @@ def known_state(
             found = [*others, *_located(snapshot, resource, ids, more=kept - len(ids))]
     state = state_of(snapshot, cpu=node.cpu, memory=node.memory)
     return state if isinstance(state, StateUnknown) else with_unseen(node, state, found)
+
+
+def held_by_init_containers(
+    node: KubeletModel, snapshot: Snapshot, use: PodUse, *, specs: Specs, started_seconds: float
+) -> tuple[Unseen, ...]:
+    """Return the amounts that the init containers of a listed pod may hold.
+
+    ``started_seconds`` is a Unix time by which the kubelet had started. A pod that had started by then was
+    admitted a second time, after a kubelet restart. In that case the kubelet keeps the memory of the pod's
+    finished init containers allocated. A pod that was only created by then, such as a replica that waited
+    during a drain, was admitted once.
+    """
+    pod = specs.pods.get(use.key)
+    if pod is None or not pod.init_containers:
+        return ()
+    readmitted = (pod.started_seconds or pod.created_seconds) <= started_seconds
+    released = use.key in specs.initialized and not readmitted
+    unseen = unseen_of(node, pod, _possible_nodes(node, snapshot, pod, use), readmitted=readmitted)
+    return tuple(one for one in unseen if not (released and is_memory(one.resource)))
 
 
 def unlisted_in(snapshot: Snapshot, unlisted: IdsByResource) -> StateUnknown | None:
