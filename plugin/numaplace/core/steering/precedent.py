@@ -15,16 +15,26 @@ each second, and all would fail.
 
 A *precedent* is a pod that the gate allowed because the outcome was uncertain, and that the kubelet then
 rejected. The kubelet gives equal pods the same result in the same state, so further pods with the same
-requests (``same_shape``) are denied.
+requests (``same_shape``) are denied until the node's allocations change. After any change, one further pod is
+allowed, to find out whether it fits. The model cannot tell which changes matter: in the example, a pod that
+fills the NUMA node makes the next replica fit.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR
+from numaplace.core.model.names import PodKey, ResourceName
 from numaplace.core.model.pod import Pod
-from numaplace.core.prediction.state import ManagersState, StateUnknown
+from numaplace.core.prediction.model import KubeletModel
+from numaplace.core.prediction.state import Unseen
+from numaplace.core.state.attribution import Specs
+from numaplace.core.state.snapshot import Held, Snapshot
+from numaplace.core.steering.known_state import held_by_init_containers
 from numaplace.core.steering.turn import Turn, same_shape
 
 PRECEDENT_SECONDS = 300.0
@@ -40,31 +50,68 @@ _SAME_STATE = (
 )
 
 
+class _Holdings(NamedTuple):
+    listed: Counter[Held]
+    unseen: tuple[Unseen, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Allocations:
+    """The facts on which the kubelet's verdict on a pod depends. They serve only to detect a change.
+
+    A ``ManagersState`` has the same facts, but is often unknown just after a rejection: the rejected pod's
+    first container may have got devices that PodResources will never list.
+    """
+
+    node: KubeletModel
+    healthy_devices: Mapping[ResourceName, Mapping[int, int]]
+    pods: Mapping[PodKey, _Holdings]
+
+    @classmethod
+    def of(
+        cls, node: KubeletModel, snapshot: Snapshot, *, specs: Specs, started_seconds: float
+    ) -> Allocations:
+        """Read the allocations from a List. ``started_seconds`` is as in ``held_by_init_containers``."""
+        pods = {}
+        for use in snapshot.pods:
+            listed = Counter(held for container in use.containers for held in snapshot.held(container))
+            unseen = held_by_init_containers(
+                node, snapshot, use, specs=specs, started_seconds=started_seconds
+            )
+            if listed or unseen:
+                pods[use.key] = _Holdings(listed, unseen)
+        tables = {name: state.table for name, state in snapshot.device_states.items()}
+        return cls(node, {name: table.capacity for name, table in tables.items() if table.healthy}, pods)
+
+    def without(self, pod: Pod) -> Allocations:
+        return replace(self, pods={key: held for key, held in self.pods.items() if key != pod.key})
+
+
 @dataclass(frozen=True, slots=True)
 class Precedent:
-    """A pod that the kubelet rejected with ``TopologyAffinityError``, and the managers' state afterwards."""
+    """A pod that the kubelet rejected with ``TopologyAffinityError``, and the allocations at that time.
+
+    ``announced_seconds`` is the time at which the gate announced the pod.
+    """
 
     pod: Pod
-    state: ManagersState | StateUnknown
-    until_seconds: float
+    allocations: Allocations
+    announced_seconds: float
 
-    def applies_to(self, pod: Pod, *, now_seconds: float) -> bool:
-        """Return whether the pod has the same requests, and this precedent has not expired."""
-        return now_seconds < self.until_seconds and same_shape(pod, self.pod)
+    def holds(self, allocations: Allocations) -> bool:
+        """Return whether the allocations are unchanged. A List may show the rejected pod for a moment."""
+        return allocations.without(self.pod) == self.allocations.without(self.pod)
 
-    def cause_for(self, pod: Pod, turn: Turn, state: ManagersState, *, now_seconds: float) -> str:
+    def has_expired(self, now_seconds: float) -> bool:
+        return now_seconds >= self.announced_seconds + PRECEDENT_SECONDS
+
+    def cause_for(self, pod: Pod, turn: Turn) -> str:
         """Return why the kubelet would reject this pod too, or an empty string if the pod may fit.
 
-        ``turn`` is the pod's plan for ``state`` (``core.steering.turn``). If the plan's prediction is
-        uncertain, and the pod has the precedent's requests, there are two cases:
-
-        - The plan predicts a rejection, even if init containers hold as little as possible. The precedent has
-          confirmed that prediction, so the pod is denied even if other pods have come or gone since.
-        - Otherwise the pod is denied only while the state is unchanged. After a change, one further pod is
-          allowed, to find out whether it fits.
+        ``turn`` is the pod's plan (``core.steering.turn``). The precedent must still hold.
         """
-        if turn.is_certain or not self.applies_to(pod, now_seconds=now_seconds):
+        if turn.is_certain or not same_shape(pod, self.pod):
             return ""
         if turn.prediction is not None and turn.prediction.reason == TOPOLOGY_AFFINITY_ERROR:
             return turn.prediction.cause
-        return _SAME_STATE if state == self.state else ""
+        return _SAME_STATE

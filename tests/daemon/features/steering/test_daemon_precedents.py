@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import socket
+
 from cluster_site import env_of, known
 from daemon_site import until
 from gated_site import bound, box, ended, gated, spec
@@ -61,3 +63,31 @@ async def test_on_a_slow_node_no_replacement_passes_unchecked(root, api):
             assert (await turn(served, replica(name), waitSeconds=0.01))["verdict"] == "busy"
         assert not await admitted(site, api, served, replica("d"))
         assert (await turn(served, replica("f"), waitSeconds=6))["verdict"] == "reject"
+        assert served.steerer.turns.is_unaffected(("default", "f"))
+
+
+async def fill_until_rejected(site, api, served):
+    results = [await bound_and_admitted(site, api, served, replica(name)) for name in "abcd"]
+    assert results == [True, True, True, False]
+    await ended(served, "gone")
+    assert (await turn(served, replica("e")))["verdict"] == "reject"
+
+
+async def test_a_change_ends_the_precedent_even_if_it_is_undone(root, api):
+    site = gpu_site(root)
+    async with gated(site, marker=True, env=env_of(site, api)) as served:
+        await fill_until_rejected(site, api, served)
+        assert (await site.kubelet.admit(spec("visitor", box(cpus=4, devices={})))).admitted
+        await served.listed(2)
+        await site.kubelet.remove(("default", "visitor"))
+        await served.listed(2)
+        assert (await turn(served, replica("e"), check=True))["verdict"] == "allow"
+
+
+async def test_a_plugin_that_has_restarted_unnoticed_ends_the_precedent(root, api):
+    site = gpu_site(root)
+    async with gated(site, marker=True, env=env_of(site, api)) as served:
+        await fill_until_rejected(site, api, served)
+        with socket.socket(socket.AF_UNIX) as plugin:
+            plugin.bind(str(site.kubelet.device_plugins_dir / "vendor.sock"))
+            assert (await turn(served, replica("e")))["verdict"] == "allow"

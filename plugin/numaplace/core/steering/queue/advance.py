@@ -108,6 +108,8 @@ class _Change:
                 self._requested(event)
             case m.Dropped(pod):
                 self._dropped(pod)
+            case m.DeniedAhead(pod):
+                self._note_verdict(pod, denied=True)
             case m.StateRead(state):
                 self._state_read(state)
             case m.StateUnavailable():
@@ -331,10 +333,12 @@ class _Change:
         self._respond(entry.pod, m.Verdict(turn, denial))
 
     def _respond(self, pod: Pod, verdict: m.Verdict) -> None:
-        # The gate may allow a pod despite a denial. Its rejection is then no fault of steering.
-        history = self.queue.history.with_unaffected(pod, unaffected=verdict.denial is not None)
-        self.queue = replace(self.queue, history=history)
+        self._note_verdict(pod, denied=verdict.denial is not None)
         self.effects.append(m.Respond(pod, verdict))
+
+    def _note_verdict(self, pod: Pod, *, denied: bool) -> None:
+        # The gate may allow a pod despite a denial. Its rejection is then no fault of steering.
+        self.queue = replace(self.queue, history=self.queue.history.with_unaffected(pod, unaffected=denied))
 
     # From the response to the binding.
 

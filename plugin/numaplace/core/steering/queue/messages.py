@@ -115,6 +115,12 @@ class Dropped(NamedTuple):
     pod: Pod
 
 
+class DeniedAhead(NamedTuple):
+    """The daemon has denied the pod without queueing it, because the kubelet rejected an equal pod."""
+
+    pod: Pod
+
+
 # Events from the API server.
 
 
@@ -232,6 +238,7 @@ class Tick:
 Event = (
     Requested
     | Dropped
+    | DeniedAhead
     | Deleted
     | Watched
     | Listed

@@ -43,6 +43,8 @@ class PodResourcesLists(Protocol):
 
     def follow_allocatable(self, *, on: bool) -> None: ...
 
+    def refresh_allocatable(self) -> None: ...
+
 
 class Pods(Protocol):
     """The specs of the node's pods (``daemon.pod_specs``)."""
@@ -72,6 +74,8 @@ class SteeringContext:
     - ``next_checkpoint`` returns a function that waits until the kubelet has written its next checkpoint
       (``adapters.kubelet.plugin.watch``).
     - ``kubelet_started_seconds`` returns the Unix time of the kubelet's start, or infinity if it is unknown.
+    - ``youngest_plugin_seconds`` returns the time since any other plugin of the kubelet last started, or
+      infinity if there is none.
     """
 
     resources: Callable[[], Mapping[ResourceName, PublishedResource]]
@@ -86,6 +90,7 @@ class SteeringContext:
     next_checkpoint: Callable[[], Callable[[], Awaitable[object]]] | None = None
     may_be_bound: Callable[[Pod], Awaitable[bool]] | None = None
     kubelet_started_seconds: Callable[[], float] = lambda: math.inf
+    youngest_plugin_seconds: Callable[[], float] = lambda: math.inf
 
     @property
     def state(self) -> NodeState:

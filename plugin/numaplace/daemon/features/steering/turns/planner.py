@@ -25,6 +25,7 @@ from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.core.prediction.state import NOT_KNOWN, ManagersState, StateUnknown
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.known_state import known_state
+from numaplace.core.steering.precedent import Allocations
 from numaplace.core.steering.queue import messages as m
 from numaplace.core.steering.queue.advance import OUT_OF_TIME
 from numaplace.core.steering.rehearsal import Rehearsal
@@ -52,7 +53,7 @@ class Planner:
         self._planning = asyncio.Lock()
         self._numbers = count()
         self.contradiction = Contradiction(controller)
-        self.precedents = Precedents(controller.context.clock)
+        self.precedents = Precedents(controller.context, self._allocations)
 
     @property
     def model(self) -> KubeletModel:
@@ -82,6 +83,13 @@ class Planner:
         return known_state(
             self.model, context.snapshot, specs=context.specs, unlisted=unlisted, started_seconds=started
         )
+
+    def _allocations(self) -> Allocations | None:
+        context = self._context
+        if (snapshot := context.snapshot) is None:
+            return None
+        started = context.kubelet_started_seconds()
+        return Allocations.of(self.model, snapshot, specs=context.specs, started_seconds=started)
 
     def _unlisted(self) -> IdsByResource:
         """Return the devices that may still be in use at the next admission, although List omits them."""
@@ -156,7 +164,7 @@ class Planner:
     def _precedent_for(self, pod: Pod, turn: Turn, state: ManagersState | StateUnknown) -> str:
         if isinstance(state, StateUnknown):
             return ""
-        cause = self.precedents.cause_for(pod, turn, state)
+        cause = self.precedents.cause_for(pod, turn)
         # A *precedent* is an equal pod that the kubelet has just rejected (``core.steering.precedent``).
         # Ignore it if the model has proved wrong, because the kubelet's state may then have changed unseen.
         return "" if cause and self.contradiction.check() else cause

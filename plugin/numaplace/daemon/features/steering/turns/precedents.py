@@ -11,13 +11,12 @@ NUMA nodes.
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 
 from numaplace.core.model.pod import Pod, PodUid
-from numaplace.core.prediction.state import ManagersState, StateUnknown
-from numaplace.core.steering.precedent import PRECEDENT_SECONDS, Precedent
+from numaplace.core.steering.precedent import Allocations, Precedent
 from numaplace.core.steering.turn import Turn, same_shape
+from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.util.recent import Recent
 
 MAX_PRECEDENTS = 32
@@ -31,40 +30,60 @@ class Precedents:
     """Tracks the uncertain pods, and makes a precedent of each that the kubelet rejects.
 
     A pod that was bound without any prediction counts as uncertain. A pod whose prediction was certain never
-    becomes a precedent. If the kubelet unexpectedly rejects it, the cause is transient, such as a plugin's
-    restart.
+    becomes a precedent. If the kubelet unexpectedly rejects it, the cause is transient.
+
+    An uncertain pod can have a transient cause too: while a device plugin restarts, the kubelet has none of
+    its devices. The daemon's copy of the capacity may be too old to show that. So it reads the capacity again
+    after each rejection, and the missing devices end the precedent as any change does. If the plugin has
+    returned even before that, its new socket ends the precedent.
+
+    ``allocations`` returns those of the latest PodResources List, or ``None`` if there is no List.
     """
 
-    def __init__(self, clock: Callable[[], float]) -> None:
-        self._clock = clock
-        self._uncertain = Recent[PodUid, Pod](limit=256)
-        self._precedents: deque[Precedent] = deque(maxlen=MAX_PRECEDENTS)
+    def __init__(self, context: SteeringContext, allocations: Callable[[], Allocations | None]) -> None:
+        self._context, self._allocations = context, allocations
+        # Maps the UID of each uncertain pod to the pod and the time of its announcement.
+        self._uncertain = Recent[PodUid, tuple[Pod, float]](limit=256)
+        self._precedents: list[Precedent] = []
 
     def announced(self, pod: Pod) -> None:
         """Note a pod that the gate may bind. The pod is uncertain, unless ``answered`` says otherwise."""
-        self._uncertain.put(pod.uid, pod)
+        self._uncertain.put(pod.uid, (pod, self._context.clock()))
 
     def answered(self, pod: Pod, turn: Turn) -> None:
         if turn.is_certain:
             self._uncertain.pop(pod.uid, None)
 
-    def has_one_for(self, pod: Pod) -> bool:
-        now = self._clock()
-        return any(one.applies_to(pod, now_seconds=now) for one in self._precedents)
-
-    def rejected(self, uid: PodUid, read_state: Callable[[], ManagersState | StateUnknown]) -> None:
+    def rejected(self, uid: PodUid) -> None:
         """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""
-        if (pod := self._uncertain.pop(uid, None)) is None:
+        uncertain = self._uncertain.pop(uid, None)
+        if uncertain is None or (allocations := self._allocations()) is None:
             return
-        state = read_state()
-        for older in [one for one in self._precedents if same_shape(one.pod, pod)]:
-            self._precedents.remove(older)
-            if isinstance(state, StateUnknown):
-                state = older.state  # The state is often unknown while another pod is under admission.
-        self._precedents.append(Precedent(pod, state, self._clock() + PRECEDENT_SECONDS))
+        pod, announced_seconds = uncertain
+        others = [one for one in self._precedents if not same_shape(one.pod, pod)]
+        self._precedents = [*others, Precedent(pod, allocations, announced_seconds)][-MAX_PRECEDENTS:]
+        self._context.lists.refresh_allocatable()
 
-    def cause_for(self, pod: Pod, turn: Turn, state: ManagersState) -> str:
+    def follow(self) -> None:
+        """Forget the precedents that have expired, or after which the node has changed."""
+        if not self._precedents:
+            return
+        now, allocations = self._context.clock(), self._allocations()
+        plugin_started_seconds = now - self._context.youngest_plugin_seconds()
+        self._precedents = [
+            one
+            for one in self._precedents
+            if not one.has_expired(now)
+            and plugin_started_seconds < one.announced_seconds
+            and allocations is not None
+            and one.holds(allocations)
+        ]
+
+    def has_one_for(self, pod: Pod) -> bool:
+        return any(same_shape(one.pod, pod) for one in self._precedents)
+
+    def cause_for(self, pod: Pod, turn: Turn) -> str:
         """Return why the kubelet would reject the pod as it did an earlier one; empty without a precedent."""
-        now = self._clock()
-        causes = (one.cause_for(pod, turn, state, now_seconds=now) for one in self._precedents)
-        return next(filter(None, causes), "")
+        if self.has_one_for(pod):
+            self.follow()
+        return next(filter(None, (one.cause_for(pod, turn) for one in self._precedents)), "")
