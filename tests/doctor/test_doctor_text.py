@@ -37,7 +37,7 @@ def test_text_for_people() -> None:
     assert max(map(len, lines)) <= WIDTH
     assert "read somewhere" not in text
     assert lines[-1] == "1 problem, 1 warning, 1 unknown, 1 ok: action needed"
-    assert as_text(FINDINGS[:2]).endswith("1 warning, 1 ok: no problem found")
+    assert as_text(FINDINGS[:2]).endswith("1 warning, 1 ok: see the advice above")
     assert "\x1b" not in text
 
 

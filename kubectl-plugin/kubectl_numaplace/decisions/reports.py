@@ -57,7 +57,7 @@ def _verdict(result: Result) -> Verdict:
         return Verdict.UNCHECKED
     if result.code:
         return Verdict.PROBLEM
-    # A report ends with a line such as "1 warning, 20 ok: no problem found".
+    # A report ends with a line such as "1 warning, 20 ok: see the advice above".
     return Verdict.WARNING if "warning" in result.out.rstrip().rpartition("\n")[2] else Verdict.OK
 
 

@@ -74,7 +74,9 @@ def _wrapped(text: str) -> list[str]:
 def _sum(findings: Sequence[Finding]) -> str:
     counts = {level: sum(one.level is level for one in findings) for level in reversed(Level)}
     shown = ", ".join(_counted(count, level) for level, count in counts.items() if count)
-    return f"{shown}: {'no problem found' if is_ok(findings) else 'action needed'}"
+    if not is_ok(findings):
+        return f"{shown}: action needed"
+    return f"{shown}: {'see the advice above' if counts[Level.WARNING] else 'no problem found'}"
 
 
 def _counted(count: int, level: Level) -> str:
