@@ -92,12 +92,14 @@ class Breaker(Record, frozen=True):
 class UnsteeredPods(Record, frozen=True):
     """Running pods that were not steered, because of a problem that only the user can fix.
 
-    ``text`` describes the problem, and ``reason`` is its stable code.
+    ``text`` describes the problem, and ``reason`` is its stable code. ``remedy`` is set if the remedy for
+    these pods does not follow from ``reason`` alone.
     """
 
     reason: str = ""
     text: str = ""
     pods: tuple[str, ...] = ()
+    remedy: str = ""
 
 
 class GateUse(Record, frozen=True):

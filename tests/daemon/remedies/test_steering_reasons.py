@@ -56,8 +56,9 @@ async def test_each_reason_for_a_pod(root):
     async with described_node(root, SPREAD, {"pods": {"first": MARKED}}) as node:
         context, unsteered = node.served.steerer.context, node.served.steerer.turns.report.unsteered
         pod = context.specs.pods["default", "first"]
-        with_remedy = [reason for reason, remedy in REMEDIES.items() if remedy.for_pod]
-        for reason in (*with_remedy, Reason.UNSAFE, Reason.OUT_OF_TIME):
+        with_remedy = {reason for reason, remedy in REMEDIES.items() if remedy.for_pod}
+        # A missing marker follows from the pod's spec, and not from its turn: test_unmarked_pods.py.
+        for reason in (*sorted(with_remedy - {Reason.NOTHING_STEERABLE}), Reason.UNSAFE, Reason.OUT_OF_TIME):
             unsteered.admitted(pod, None, context.snapshot)
             unsteered.admitted(pod, Refusal(reason, mask=0b10, what="of this test"), context.snapshot)
             await assert_reported(node, REMEDIES[reason].for_pod)

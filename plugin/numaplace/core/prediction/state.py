@@ -146,6 +146,11 @@ def device_groups(snapshot: Snapshot) -> Mapping[ResourceName, DeviceGroups]:
     return {resource: _groups(snapshot, resource) for resource in sorted(snapshot.device_states)}
 
 
+def located_resources(devices: Mapping[ResourceName, DeviceGroups]) -> frozenset[ResourceName]:
+    """Return the device resources that have NUMA nodes."""
+    return frozenset(name for name, groups in devices.items() if any(group.mask for group in groups))
+
+
 def _groups(snapshot: Snapshot, resource: ResourceName) -> DeviceGroups:
     state = snapshot.device_states[resource]
     table = state.table

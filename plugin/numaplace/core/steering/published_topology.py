@@ -75,15 +75,20 @@ def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, 
     kubelet admitted a different pod first, that pod would have no other NUMA node to go to. If even the last
     resort leaves too many hints, the result is 0.
     """
-    if node.policy is PolicyName.SINGLE_NUMA_NODE:
-        return withheld
-    sets = 2 ** len(node.topology.nodes)
-    others = (sets - 1) ** sum(offered is not None for provider in hints for offered in provider.values())
+    others = sum(offered is not None for provider in hints for offered in provider.values())
     for nodes in (withheld, node.topology.mask & ~wanted):
-        own = sets // 2 ** width(nodes) - 1 if node.minor >= 36 else sets - 2 ** width(nodes)
-        if others * (own - 1) <= SPARE_COMBINATIONS:
+        if is_marker_affordable(node, nodes, other_resources=others):
             return nodes
     return 0
+
+
+def is_marker_affordable(node: KubeletModel, withheld: int, *, other_resources: int) -> bool:
+    """Return whether the marker adds few enough hints beside this number of other resources with hints."""
+    if node.policy is PolicyName.SINGLE_NUMA_NODE:
+        return True
+    sets = 1 << len(node.topology.nodes)
+    own = (sets >> width(withheld)) - 1 if node.minor >= 36 else sets - (1 << width(withheld))
+    return bool((sets - 1) ** other_resources * (own - 1) <= SPARE_COMBINATIONS)
 
 
 def with_marker(hints: ProvidersHints, withheld: Withheld, topology: NumaTopology) -> ProvidersHints:

@@ -45,6 +45,20 @@ _OWN_CHOOSER = (
     "if the strategy matters more than the load of the cards, set the resource's relay.chooser to numaplace"
 )
 
+
+def marker_remedy(*, is_served: bool = True, is_injected: bool = True) -> str:
+    """Return the remedy for a pod that lacks the marker.
+
+    ``is_served`` says that the node has markers, and ``is_injected`` that a labelled namespace would add one.
+    """
+    add = f"add {MARKER}: 1 to the containers' limits"
+    if not is_served:
+        add = f"set gate.marker: true. Once the nodes have that resource, {add}"
+    if not is_injected:
+        return f"{add}, because a labelled namespace does not add it for memory alone"
+    return f"{add}, or with the chart's gate.injectMarker label the namespace numaplace.io/inject-marker=true"
+
+
 REMEDIES: Mapping[Reason, Remedy] = {
     # Steering is not needed, or it is working.
     Reason.POLICY_NONE: NO_ACTION,
@@ -100,8 +114,7 @@ REMEDIES: Mapping[Reason, Remedy] = {
     # Without the gate, these reasons hold for the whole node. With the gate, they hold for a single pod.
     Reason.NOTHING_STEERABLE: Remedy(
         for_node="add to steering.requests the requests of this node's pods for numaplace's resources",
-        for_pod=f"add {MARKER}: 1 to the containers' limits, or with the chart's gate.injectMarker label the "
-        "namespace numaplace.io/inject-marker=true",
+        for_pod=marker_remedy(),
     ),
     Reason.SHARED_CARDS: Remedy(for_node=_OWN_CHOOSER, for_pod=_OWN_CHOOSER),
     Reason.TOO_MANY: Remedy(

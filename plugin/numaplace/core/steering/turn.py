@@ -26,7 +26,7 @@ from operator import attrgetter
 from numaplace.core.managers.admission import Hints, Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.mask import union_of, width
-from numaplace.core.model.names import CPU, MARKER, ResourceName, Strategy
+from numaplace.core.model.names import MARKER, ResourceName, Strategy
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.harm import REJECTED, Harm, Prediction, harm
@@ -35,7 +35,7 @@ from numaplace.core.prediction.pod_request import managed_part
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, LoadedKubelet, Withheld
 from numaplace.core.prediction.preferred_masks import PreferredMasks
 from numaplace.core.prediction.request import Request
-from numaplace.core.prediction.state import DeviceGroup, ManagersState, StateUnknown
+from numaplace.core.prediction.state import DeviceGroup, ManagersState, StateUnknown, located_resources
 from numaplace.core.prediction.whole_pod import (
     PodPrediction,
     holds_at_worst,
@@ -231,20 +231,19 @@ class _Planning:
         refusals = (one for step in steps for one in step.decision.refusals)
         if notable := next((one for one in refusals if one.reason is not Reason.NOTHING_TO_GAIN), None):
             return notable
-        located = [name for name, groups in self.state.devices.items() if any(one.mask for one in groups)]
-        init = deciding_init_container(self.node, self.pod, devices=located)
+        init = deciding_init_container(self.node, self.pod, devices=located_resources(self.state.devices))
         if init is not None and (missed := self._missed_nodes(stock)):
             return Refusal(Reason.INIT_CONTAINER, mask=missed, what=init.name)
         return Refusal(Reason.NOTHING_TO_GAIN)
 
     def _missed_nodes(self, stock: PodPrediction) -> int:
-        """Return the NUMA nodes that the strategy prefers for the pod's CPUs or devices.
+        """Return the NUMA nodes that the strategy prefers for the pod's CPUs, memory or devices.
 
         The result is 0 if the pod gets these NUMA nodes without steering.
         """
         managed = managed_part(Request.of(amounts_of(self.pod, None)), self.node).total
         devices = [name for name in managed if name in self.state.devices]
-        if not stock.admitted or not (devices or CPU in managed):
+        if not stock.admitted or not managed:
             return 0
         strategic = partial(self.merge, options=self.options_for(devices))
         wanted = Turn(predict_pod(self.node, self.state, self.pod, merge=strategic)).mask

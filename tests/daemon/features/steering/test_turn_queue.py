@@ -593,7 +593,28 @@ async def test_a_pod_that_misses_the_strategy_for_lack_of_the_marker_is_told(roo
             "missed": "The pod does not follow the strategy, which prefers NUMA 1. "
             f"Add {MARKER}: 1 to the limits of its containers"
         }
-        assert (await gate_use(served))["unmarked"] == ["default/missed"]
+        assert (await gate_use(served))["unmarked"] == ["default/by-chance", "default/missed"]
+
+
+async def test_a_pod_with_only_pinned_memory_is_told_but_a_daemon_set_s_pod_is_not(root, api):
+    site = gpu_site(root)
+    async with gated(site, marker=True, env=env_of(site, api)) as served:
+        await running(site, served, spec("first", box(devices={MARKER: 1})))
+        for number, (name, owner) in enumerate((("agent", "DaemonSet"), ("database", "StatefulSet")), 2):
+            pod = spec(name, box(cpus=0.5, devices={}))
+            assert (await turn(served, pod))["verdict"] == "allow"
+            document = manifest(pod)
+            document["metadata"]["ownerReferences"] = [{"kind": owner}]
+            api.put(document | bound(document))
+            await until(lambda name=name: served.knows(name))
+            assert (await site.kubelet.admit(pod)).admitted
+            await ended(served, "admitted", number)
+        await until(lambda: events(api, "NUMANotSteered"))
+        assert list(events(api, "NUMANotSteered")) == ["database"]
+        (group,) = (await gate_use(served))["unsteered"]
+        assert group["pods"] == ["default/database"]
+        assert f"add {MARKER}: 1" in group["remedy"]
+        assert "inject-marker" not in group["remedy"]
 
 
 @pytest.mark.parametrize("bound_in_time", [False, True], ids=["slow binding", "stalled kubelet"])

@@ -29,7 +29,8 @@ class Settings:
     - ``deadline_seconds`` bounds the time that steering adds to one Allocate call.
     - Steering stops while the latest PodResources List is older than ``stale_seconds``.
     - ``gate`` says whether the binding gate is in use. Topology is then withheld only while a pod that the
-      gate has announced is being admitted.
+      gate has announced is being admitted. ``skipped_namespaces`` are those that the chart always excludes
+      from the gate's webhook: ``kube-system``, and the gate's own.
     - If ``live_list`` is false, steering requests no List during Allocate, and withholds no topology.
     """
 
@@ -41,6 +42,7 @@ class Settings:
     stale_seconds: float = LEAST_STALE_SECONDS
     gate: bool = False
     live_list: bool = True
+    skipped_namespaces: tuple[str, ...] = ()
 
     def only_add_plugins_to(self, before: Settings) -> bool:
         """Return whether the only change since ``before`` is that vendor plugins have added resources."""
@@ -60,4 +62,5 @@ class Settings:
             stale_seconds=max(LEAST_STALE_SECONDS, STALE_POLLS * config.poll_interval_seconds),
             gate=bool(config.gate.service_account),
             live_list=config.kubelet.live_list,
+            skipped_namespaces=("kube-system", config.gate.service_account.rpartition("/")[0]),
         )

@@ -8,7 +8,7 @@ A *turn* is the admission of one pod that the binding gate has announced.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from numaplace.adapters.apiserver.events import Note
 from numaplace.api.steering import GateUse, UnsteeredPods
@@ -47,12 +47,15 @@ The scheduler retries a denied pod within ten seconds.
 
 
 class TurnReport:
-    """Reports each turn, and remembers the facts that ``GateUse`` and the placement Events need later."""
+    """Reports each turn, and remembers the facts that ``GateUse`` and the placement Events need later.
 
-    def __init__(self, context: SteeringContext) -> None:
+    ``lacks_marker`` says whether ``doctor`` would name a pod for lack of the marker.
+    """
+
+    def __init__(self, context: SteeringContext, *, lacks_marker: Callable[[Pod, Snapshot], bool]) -> None:
         self.grants = SteeredGrants()
         self.unsteered = Unsteered(context)
-        self._context = context
+        self._context, self._lacks_marker = context, lacks_marker
         self._send = context.send_event or (lambda _: None)
         self._requests: Counter[TurnOutcome] = Counter()
         self._unannounced = self._overdue = 0
@@ -74,7 +77,7 @@ class TurnReport:
             self._overdue,
             marked_init_containers=tuple(sorted(map("/".join, marked))),
             denied_pods=denied,
-            unmarked=tuple(unmarked),
+            unmarked=tuple(sorted(unmarked)),
             contradiction=contradiction,
             unsteered=unsteered,
         )
@@ -125,7 +128,9 @@ class TurnReport:
                     self._context.report.metrics.count_score_selection(step.strategy)
             for note in _marker_notes(pod, turn, snapshot):
                 self._send(note)
-        elif refusal.reason is Reason.NOTHING_STEERABLE and refusal.mask:
+        elif (
+            refusal.reason is Reason.NOTHING_STEERABLE and refusal.mask and self._lacks_marker(pod, snapshot)
+        ):
             text = (
                 f"The pod does not follow the strategy, which prefers {numa_text(refusal.mask)}. "
                 f"Add {MARKER}: 1 to the limits of its containers"

@@ -16,6 +16,7 @@ from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.model import KubeletModel
+from numaplace.core.prediction.state import device_groups, located_resources
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.init_containers import deciding_init_container
@@ -31,6 +32,8 @@ class Unsteered:
 
     A restart of the daemon loses these records. Afterwards, only one reason can be recovered from a pod's
     spec: the pod has an init container that cannot be steered, and that decides the pod's NUMA node.
+
+    A missing marker is not recorded, because it follows from the spec (``unmarked``).
     """
 
     def __init__(self, context: SteeringContext) -> None:
@@ -42,7 +45,7 @@ class Unsteered:
         """Note the result of a pod's turn. ``snapshot`` lists the pod."""
         if refusal is None or _follows_strategy(pod, refusal, snapshot):
             self._results.put(pod.key, (pod.uid, None))
-        elif REMEDIES[refusal.reason].for_pod:
+        elif refusal.reason is not Reason.NOTHING_STEERABLE and REMEDIES[refusal.reason].for_pod:
             self._results.put(pod.key, (pod.uid, refusal))
 
     def running(self, model: KubeletModel, *, is_in_turn: Callable[[Pod], bool]) -> tuple[UnsteeredPods, ...]:
@@ -59,9 +62,7 @@ class Unsteered:
         snapshot, specs = self._context.snapshot, self._context.specs.pods
         if snapshot is None:
             return
-        devices = [
-            name for name in snapshot.device_states if snapshot.usage(name, model.topology.mask).allocatable
-        ]
+        devices = located_resources(device_groups(snapshot))
         for listed in snapshot.pods:
             if (pod := specs.get(listed.key)) is None:
                 continue
@@ -79,8 +80,6 @@ def _follows_strategy(pod: Pod, refusal: Refusal, snapshot: Snapshot) -> bool:
     """Return whether the pod is known to be on the NUMA nodes that the strategy prefers."""
     if refusal.reason is Reason.NOTHING_TO_GAIN:
         return True
-    if refusal.reason is Reason.NOTHING_STEERABLE:
-        return not refusal.mask
     containers = (one for listed in snapshot.pods if listed.key == pod.key for one in listed.containers)
     mask = union_of(map(snapshot.container_mask, containers))
     return refusal.reason is Reason.UNSEEN and mask == refusal.mask

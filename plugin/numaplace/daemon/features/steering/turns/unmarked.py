@@ -1,0 +1,52 @@
+"""Names the running pods that need the marker and lack it (``core.steering.unmarked``).
+
+The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
+This module remembers nothing.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from numaplace.api.steering import UnsteeredPods
+from numaplace.core.model.names import MARKER, ResourceName
+from numaplace.core.model.pod import Pod
+from numaplace.core.prediction.model import KubeletModel
+from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.steering.decision import Reason
+from numaplace.core.steering.remedies import marker_remedy
+from numaplace.core.steering.unmarked import MarkerNeeds, is_injected
+from numaplace.daemon.features.steering.mode import Controller
+
+
+class Unmarked:
+    """Judges the node's pods in one snapshot."""
+
+    def __init__(self, controller: Controller, model: KubeletModel, snapshot: Snapshot) -> None:
+        self._controller, self._snapshot = controller, snapshot
+        self._is_served = MARKER in model.steerable
+        self._needs = MarkerNeeds(model, snapshot, controller.settings.choice)
+
+    def needs_of(self, pod: Pod) -> frozenset[ResourceName]:
+        """Return the resources for which the pod needs the marker; empty if the gate skips the pod."""
+        if pod.namespace in self._controller.settings.skipped_namespaces:
+            return frozenset()
+        return self._needs.of(pod)
+
+    def running(self) -> tuple[UnsteeredPods, ...]:
+        """Return the running pods that lack the marker, grouped by their remedy."""
+        # Only the API server's copy of a pod shows whether it is a static pod, or belongs to a DaemonSet.
+        specs = self._controller.context.announced.pods
+        groups: defaultdict[bool, list[str]] = defaultdict(list)
+        for listed in self._snapshot.pods:
+            if (pod := specs.get(listed.key)) is not None and (needs := self.needs_of(pod)):
+                groups[is_injected(needs)].append("/".join(pod.key))
+        return tuple(
+            UnsteeredPods(
+                Reason.NOTHING_STEERABLE.value,
+                f"{MARKER} is missing" if injected else f"pinned memory needs {MARKER} too",
+                tuple(sorted(names)),
+                marker_remedy(is_served=self._is_served, is_injected=injected),
+            )
+            for injected, names in sorted(groups.items(), reverse=True)
+        )

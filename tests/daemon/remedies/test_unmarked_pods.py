@@ -1,0 +1,75 @@
+"""``doctor``, ``nodes`` and ``assess`` name the pods without the marker, whatever the daemon has seen."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from daemon_site import until
+from described_node import described_node
+from gated_site import bound, box, spec
+from numaplace.core.model.names import MARKER
+from turn_requests import manifest
+
+FINDING = "steering pods-without-marker"
+STORY = {
+    "kubelet": {
+        "topologyManagerPolicy": "single-numa-node",
+        "topologyManagerScope": "pod",
+        "cpuManagerPolicy": "static",
+        "reservedSystemCPUs": "0",
+    },
+    "config": {"strategy": "least-allocated"},
+}
+SKIPPED = {
+    "daemon-set": {"ownerReferences": [{"kind": "DaemonSet"}]},
+    "static": {"ownerReferences": [{"kind": "Node"}]},
+    "node-name": {"managedFields": [{"fieldsV1": {"f:spec": {"f:nodeName": {}}}}]},
+    "system": {"namespace": "kube-system"},
+    "beside-the-gate": {"namespace": "infra"},
+}
+
+
+async def run_unannounced(node, name, **metadata):
+    new = replace(spec(name, box(devices={})), namespace=metadata.get("namespace", "default"))
+    document = manifest(new)
+    document["metadata"] |= metadata
+    node.api.put(document | bound(document))
+    await until(lambda: (new.namespace, name) in node.served.steerer.context.announced.pods)
+    assert (await node.kubelet.admit(new)).admitted
+    await node.served.listed(2)
+
+
+async def assert_named(node, *names):
+    (listed,) = (await node.document("nodes"))["nodes"]
+    assessed, last_line = await node.text("assess"), (await node.text("doctor")).splitlines()[-1]
+    details = [one["detail"] for key, one in (await node.warnings()).items() if key == FINDING]
+    assert details == [", ".join(f"default/{name}" for name in names)] * bool(names)
+    assert bool(listed["off"]) == ("does not reach all pods" in assessed) == bool(names)
+    assert last_line.endswith("no problem found") == (not names)
+
+
+async def test_the_pods_are_the_same_after_a_restart(root):
+    pods = {"by-chance": {"cpu": 1}, "missed": {"cpu": 1}, "marked": {"cpu": 1, MARKER: 1}}
+    async with described_node(root, STORY, {"pods": pods}) as node:
+        await run_unannounced(node, "older")
+        await assert_named(node, "by-chance", "missed", "older")
+        node.served.steerer.mode = node.served.steerer._new_mode()
+        await assert_named(node, "by-chance", "missed", "older")
+        for name in ("by-chance", "missed", "older"):
+            await node.delete(name)
+        await assert_named(node)
+
+
+async def test_pods_that_the_gate_skips_or_that_opt_out_are_not_named(root):
+    async with described_node(root, STORY, {"pods": {"opted-out": {"cpu": 1, MARKER: 0}}}) as node:
+        for name, metadata in SKIPPED.items():
+            await run_unannounced(node, name, **metadata)
+        await assert_named(node)
+
+
+@pytest.mark.parametrize("is_served", [True, False])
+async def test_the_advice_names_a_marker_that_the_node_lacks(root, is_served):
+    changes = {"config": {"gate": {"marker": is_served}}, "pods": {"first": {"cpu": 1}}}
+    async with described_node(root, STORY, changes) as node:
+        assert ("set gate.marker: true" in (await node.warnings())[FINDING]["advice"]) != is_served
