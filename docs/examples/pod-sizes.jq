@@ -1,24 +1,28 @@
-# Turns a node's scenario into a check of its pods' sizes (docs/steering.md). Each running pod arrives alone on the
-# empty node, whose kubelet has the policy single-numa-node, the scope pod and the static managers.
+# Turns a node's scenario into a check of its pods' sizes (docs/steering.md). The running pods arrive one after
+# another on the empty node, whose kubelet has the policy single-numa-node, the scope pod and the static managers.
 #
 #   kubectl numaplace scenario NODE -o json | jq -f pod-sizes.jq | numaplace simulate -
 
-(.node.numaNodes | map(select(.cpus != null and .cpus != "")) | first) as $first
+(.node.numaNodes | map(select(.cpus != null and .cpus != ""))) as $withCpus
 
-# A static manager needs a reservation. Where the node has no such manager yet, assume a small one.
+# A static manager needs a reservation. Where the node has no such manager yet, assume that of docs/steering.md: one
+# CPU and 1 GiB on each NUMA node.
 | def with_static_cpu_manager:
     if .cpuManagerPolicy == "static" then .
-    else .cpuManagerPolicy = "static" | .reservedSystemCPUs //= ($first.cpus | tostring | match("\\d+").string) end;
+    else
+      .cpuManagerPolicy = "static"
+      | .reservedSystemCPUs //= ($withCpus | map(.cpus | tostring | match("\\d+").string) | join(","))
+    end;
 
   def with_static_memory_manager:
     if .memoryManagerPolicy == "Static" then .
     else
       del(.systemReserved, .kubeReserved, .evictionHard)
       | .memoryManagerPolicy = "Static"
-      | .reservedMemory = [{numaNode: $first.id, limits: {memory: "1Gi"}}]
+      | .reservedMemory = [$withCpus[] | select(.memory != null) | {numaNode: .id, limits: {memory: "1Gi"}}]
     end;
 
   .kubelet |= (with_static_cpu_manager | with_static_memory_manager)
 | .kubelet += {topologyManagerPolicy: "single-numa-node", topologyManagerScope: "pod"}
-| .steps = [.running[] | {create: del(.holds)}, {delete: "\(.namespace // "default")/\(.name)"}]
+| .steps = [.running[] | {create: del(.holds)}]
 | del(.running, .placement)

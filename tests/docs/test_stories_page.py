@@ -95,8 +95,16 @@ def test_nri_spreads_whole_pods_and_starts_a_larger_one() -> None:
     assert homes({"node": NODE, "placement": placement, "steps": steps}) == [[0], [1], [0, 1]]
 
 
-@pytest.mark.skipif(not shutil.which("jq"), reason="needs jq")
-@pytest.mark.parametrize(
+def checked(running: list[dict[str, Any]], *filters: str, **scenario: Any) -> list[list[int]]:
+    """Return the result of the page's check of sizes for these pods. ``filters`` are further ones of jq."""
+    text = json.dumps({"node": NODE, "kubelet": {}, "placement": {}, "running": running} | scenario)
+    for arguments in (["-f", PAGE.parent / "examples/pod-sizes.jq"], *([one] for one in filters)):
+        text = subprocess.check_output(["jq", *arguments], input=text, text=True)
+    return homes(json.loads(text))
+
+
+needs_jq = pytest.mark.skipif(not shutil.which("jq"), reason="needs jq")
+kubelets = pytest.mark.parametrize(
     "kubelet",
     [
         {},
@@ -105,16 +113,35 @@ def test_nri_spreads_whole_pods_and_starts_a_larger_one() -> None:
     ],
     ids=["defaults", "no static managers", "scope container"],
 )
+
+
+@needs_jq
+@kubelets
 def test_the_check_of_sizes_rejects_each_pod_that_is_larger_than_a_numa_node(kubelet: dict[str, Any]) -> None:
-    fitting = [pod(f"full-{n}", {"cpu": 20}, {"cpu": 11, VF: 4}, init={"cpu": 30}) for n in range(3)]
+    fitting = [pod("full", {"cpu": 20}, {"cpu": 11, VF: 4}, init={"cpu": 31})]
     larger = [
         pod("cpus", {"cpu": 20}, {"cpu": 20}),
+        pod("reserved-cpu", {"cpu": 32}),
         pod("memory", {"memory": "30Gi"}, {"memory": "30Gi"}),
+        pod("reserved-memory", {"memory": "56Gi"}),
         pod("hugepages", {"hugepages-1Gi": "5Gi"}, {"hugepages-1Gi": "5Gi"}),
         pod("devices", {VF: 3}, {VF: 3}),
         pod("sidecar", {"cpu": 20}, init={"cpu": 20, "restartPolicy": "Always"}) | {"namespace": "other"},
     ]
-    scenario = {"node": NODE, "kubelet": kubelet, "placement": {}, "running": fitting + larger}
-    command = ["jq", "-f", PAGE.parent / "examples/pod-sizes.jq"]
-    checked = json.loads(subprocess.check_output(command, input=json.dumps(scenario), text=True))
-    assert homes(checked) == [[0]] * len(fitting) + [[]] * len(larger)
+    assert checked(larger + fitting, kubelet=kubelet) == [[]] * len(larger) + [[0]]
+
+
+@needs_jq
+@kubelets
+def test_the_check_of_sizes_rejects_a_pod_that_fits_only_alone(kubelet: dict[str, Any]) -> None:
+    replicas = [pod(f"replica-{n}", {"cpu": 9}, {"cpu": 9}) for n in range(3)]
+    assert checked(replicas, kubelet=kubelet) == [[0], [1], []]
+
+
+@needs_jq
+def test_the_check_for_openshift_rejects_the_pods_without_whole_cores() -> None:
+    (whole_cores,) = re.findall(r"jq '([^']*full-pcpus-only[^']*)'", PAGE.read_text())
+    node = NODE | {"cpuTopology": {"cores": [f"{cpu}-{cpu + 1}" for cpu in range(0, 64, 2)]}}
+    pods = [pod("even", {"cpu": 4}), pod("odd", {"cpu": 3}), pod("init", {"cpu": 4}, init={"cpu": 1})]
+    assert checked(pods, node=node) == [[0]] * 3
+    assert checked(pods, whole_cores, node=node) == [[0], [], []]

@@ -92,6 +92,10 @@
 - {command: kubectl label namespace default numaplace.io/inject-marker=true, test: e2e/cluster/test_guide.py}
 - command: kubectl numaplace scenario worker-1 -o json | jq -f docs/examples/pod-sizes.jq | numaplace simulate -
   test: e2e/cluster/test_stories.py
+- command: >-
+    kubectl numaplace scenario worker-1 -o json | jq -f docs/examples/pod-sizes.jq |
+    jq '.kubelet.cpuManagerPolicyOptions["full-pcpus-only"] = "true"' | numaplace simulate -
+  test: e2e/cluster/test_stories.py
 - {command: kubectl drain worker-1 --ignore-daemonsets --delete-emptydir-data, test: e2e/cluster/test_stories.py}
 - {command: install -m 0755 kubectl-plugin/kubectl-numaplace kubectl-plugin/kubectl_complete-numaplace /usr/local/bin/, test: "e2e/cluster/test_kubectl.py::test_kubectl_knows_the_plugin"}
 - {command: kubectl label node worker-1 numaplace.io/enabled=true, cluster: literally}
