@@ -33,7 +33,7 @@ from harness.daemon import COMMAND, Daemon
 from harness.hardware import NVIDIA, SOURCES, VF
 from harness.kubelet import KubeletOptions, kubelet_minor
 from harness.pages import get_page, samples_of
-from harness.pods import Pod, unique
+from harness.pods import Pod, StaticPodFolder, unique
 from harness.process import Process
 from harness.waiters import until
 from life.programs import start_scripted
@@ -108,6 +108,10 @@ class Worker:
         self._log_bytes, self._log_lines = 0, list[str]()
         self._numa_of = simulated_hardware(where.folder / "host").node_of
 
+    @property
+    def static_pods(self) -> StaticPodFolder:
+        return StaticPodFolder(self._where.folder / "manifests")
+
     def containers(self) -> dict[str, dict[str, podresources.Held]]:
         """Return the resources of each test pod's app containers and sidecars."""
         listed = podresources.list_pods(self._where.outside(POD_RESOURCES))
@@ -136,9 +140,13 @@ class Worker:
         vfs = Counter(self._numa_of[vf] for one in held for vf in one.devices.get(VF, ()))
         return [(self._cpus_each - cpus[n], VFS_EACH - vfs[n]) for n in range(self.numa_count)]
 
+    def shown_devices(self):
+        """Return the NUMA nodes of each healthy device, by resource, as the kubelet has them now."""
+        return podresources.shown_devices(self._where.outside(POD_RESOURCES))
+
     def has_true_topology(self) -> bool:
         """Return whether the kubelet has each VF with its NUMA node, and each marker without one."""
-        shown = podresources.shown_devices(self._where.outside(POD_RESOURCES))
+        shown = self.shown_devices()
         vfs, markers = shown.get(VF, {}), shown.get(MARKER, {})
         true = sum(nodes == {self._numa_of[vf]} for vf, nodes in vfs.items())
         return true == self.numa_count * VFS_EACH and bool(markers) and not any(markers.values())
@@ -294,10 +302,10 @@ class GatedCluster:
         for address in REPLICAS:
             url = f"http://{address}:9402/readyz"
             self.wait(lambda url=url: get_page(url, limit_seconds=5)[0] == 200, "the gate to be ready")
-        self.wait(lambda: "numaplace gate: ok" in self._probe(), "the probe", detail=self._probe)
+        self.wait(lambda: "numaplace gate: ok" in self.probe(), "the probe", detail=self.probe)
         self.wait(lambda: not self.metric("failing_daemons").total(), "the daemons to accept the gate")
 
-    def _probe(self) -> str:
+    def probe(self) -> str:
         """Return the response to doctor's dry-run binding."""
         binding = {"metadata": {"name": PROBE_POD}, "target": {"name": "n1"}}
         command = [built("kubectl"), "--kubeconfig", self.plane.kubeconfig("admin"), "create", "--filename=-"]

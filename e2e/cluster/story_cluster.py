@@ -13,7 +13,6 @@ from cluster.builds import built
 from cluster.gated import (
     MARKER,
     NAMESPACE,
-    PODS,
     VFS_EACH,
     GatedCluster,
     Worker,
@@ -84,10 +83,11 @@ class StoryCluster:
         self.gated.wait_for_devices()
         self.gated.wait(is_ready, "the daemon to attach and to steer", detail=worker.daemon.tail)
 
-    def wait_for_marker(self) -> None:
-        probe = Pod.of("probe", {VF: 1}).manifest()
+    def wait_for_marker(self, namespace: str = "default") -> None:
+        probe = Pod.of("probe", {VF: 1}).manifest() | {"metadata": {"name": "probe"}}
+        path = f"/api/v1/namespaces/{namespace}/pods?dryRun=All"
         self.gated.wait(
-            lambda: MARKER in str(self.gated.api.create(f"{PODS}?dryRun=All", probe)["spec"]),
+            lambda: MARKER in str(self.gated.api.create(path, probe)["spec"]),
             "new pods to get the marker",
         )
 

@@ -5,6 +5,7 @@ No manifest has the marker: the namespace's label adds it.
 
 from __future__ import annotations
 
+import json
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -12,7 +13,7 @@ from dataclasses import replace
 
 import pytest
 from cluster.builds import built
-from cluster.gated import PODS, Worker
+from cluster.gated import MARKER, PODS, Worker, denial_of
 from cluster.kep_rule import LEAST, LOWEST_ID, MOST, Machine
 from cluster.story_cluster import NUMA_NODES, StoryCluster, allocatable, story_cluster
 from docs.stories_page import KUBELET, STORIES
@@ -153,7 +154,7 @@ def test_story_3_database_replicas_are_spread(cluster: StoryCluster, worker: Wor
     home = play.numa_nodes([failed])
     play.delete(failed)
     assert play.numa_nodes(play.create(DATABASE)) == home
-    assert "no problem found" in cluster.page("Label the namespaces", worker).run()
+    assert "2 nodes: 2 ok" in cluster.page("Label the namespaces", worker).run()
 
 
 def test_story_4_gpus_outweigh_cpus(cluster: StoryCluster, worker: Worker) -> None:
@@ -173,6 +174,79 @@ def test_story_5_only_free_vfs_count(cluster: StoryCluster, worker: Worker) -> N
     assert play.numa_nodes(play.create(DPDK, RADIO)) == [1, 1]
     play.create(ROUTER, DPDK, RADIO, DPDK)
     assert all(play.decided_by_weights.values()), play.decided_by_weights
+
+
+# Pods without the marker.
+
+
+def unmarked(cluster: StoryCluster, worker: Worker) -> tuple[list[dict], str]:
+    """Return doctor's findings on the marker, and the last line of its text."""
+    findings = json.loads(cluster.shell(f"kubectl numaplace doctor {worker.name} -o json").out)["findings"]
+    text = cluster.shell(f"kubectl numaplace doctor {worker.name}").out
+    return [one for one in findings if one["code"] == "pods-without-marker"], text.splitlines()[-1]
+
+
+def test_doctor_names_the_same_pods_after_a_restart_and_its_advice_works(
+    cluster: StoryCluster, worker: Worker
+) -> None:
+    gated, whole, fraction = cluster.gated, limits(4, 256), limits("3500m", 1024)
+    cluster.upgrade_to(STORIES[3])
+
+    def create(name: str, amounts: Limits, namespace: str = "default", **spec: object) -> None:
+        manifest = on(worker, shape(name, amounts))
+        manifest["metadata"]["namespace"] = namespace
+        manifest["spec"] |= spec
+        gated.api.create(f"/api/v1/namespaces/{namespace}/pods", manifest)
+
+    def wait_for(*names: str) -> None:
+        gated.wait(
+            lambda: homes(worker).keys() == set(names), f"the pods {names}", detail=lambda: homes(worker)
+        )
+        gated.wait(lambda: set(gated.phases()) <= {"Running"}, "the pods to run")
+
+    other = unique("unlabelled")
+    gated.kubectl("create", "namespace", other)
+    gated.wait(lambda: gated.api.items(f"/api/v1/namespaces/{other}/serviceaccounts"), "its service account")
+    create("fraction", fraction)
+    create("whole", whole, other)
+    create("small", limits("100m", 128))
+    create("opted-out", whole | {MARKER: 0})
+    create("node-name", whole, nodeName=worker.name)
+    create("system", whole, "kube-system")
+    worker.static_pods.create(shape("static", whole))
+    left_out = ("small", "opted-out", "node-name", "system", f"static-{worker.name}")
+    try:
+        wait_for("fraction", "whole", *left_out)
+        assert set(map(tuple, homes(worker).values())) == {(0,)}
+        assert MARKER not in worker.held()["opted-out"].devices
+
+        before, last_line = unmarked(cluster, worker)
+        print(*before, last_line, sep="\n")
+        assert [one["detail"] for one in before] == [f"{other}/whole", "default/fraction"]
+        assert ["inject-marker" in one["advice"] for one in before] == [True, False]
+        assert "no problem found" not in last_line
+
+        worker.daemon.terminate()
+        worker.daemon.start()
+        cluster.wait_until_steering(worker)
+        assert unmarked(cluster, worker)[0] == before
+
+        gated.kubectl("label", "namespace", other, "numaplace.io/inject-marker=true")
+        cluster.wait_for_marker(other)
+        gated.kubectl("delete", "pod", "fraction")
+        gated.kubectl("delete", "pod", "whole", "--namespace", other)
+        wait_for(*left_out)
+        gated.wait_for_gate()
+        create("fraction", fraction | {MARKER: 1})
+        create("whole", whole, other)
+        wait_for("fraction", "whole", *left_out)
+        assert sorted(homes(worker)[name] for name in ("fraction", "whole")) == [[1], [2]]
+        findings, last_line = unmarked(cluster, worker)
+        assert (findings, last_line.endswith("ok: no problem found")) == ([], True), last_line
+    finally:
+        worker.static_pods.delete("static")
+        for namespace in (other, "kube-system"):
+            gated.api.delete(f"/api/v1/namespaces/{namespace}/pods", grace_seconds=0)
 
 
 # Changing the scope of a used node.
@@ -195,9 +269,11 @@ def deploy(cluster: StoryCluster, worker: Worker, pod: Pod, replicas: int) -> No
     cluster.gated.deploy(pod.name, {}, replicas=replicas, **on(worker, pod)["spec"])
 
 
-def rejected_by_the_check(cluster: StoryCluster, worker: Worker) -> list[str]:
+def rejected_by_the_check(
+    cluster: StoryCluster, worker: Worker, heading: str = "Check the sizes of your pods"
+) -> list[str]:
     """Return the Deployments whose pods the page's check rejects."""
-    output = cluster.page("Check the sizes of your pods", worker).next_output()
+    output = cluster.page(heading, worker).next_output()
     return re.findall(r"(?m)^ *\d+ +(?:default/)?([a-z]+)-\S+ +\S+ +no$", output)
 
 
@@ -229,6 +305,99 @@ def test_the_page_changes_the_scope_without_a_rejection(
     assert all(len(numa) == 1 for numa in placed.values()), placed
     assert {numa for (numa,) in placed.values()} == set(range(NUMA_NODES)), placed
     assert len(worker.rejections()) == rejections
+
+
+def test_the_check_tries_the_pods_together(cluster: StoryCluster, worker: Worker) -> None:
+    """Each NUMA node holds only one pod of 9 + 9 CPUs, but the scope ``container`` runs a seventh."""
+    cluster.upgrade_to(STORIES[2])
+    with worker.kubelet.running_with(CONTAINER_SCOPE):
+        cluster.wait_until_steering(worker)
+        deploy(cluster, worker, shape("halves", limits(9, 128), limits(9, 128)), NUMA_NODES + 1)
+        cluster.gated.wait_running(NUMA_NODES + 1)
+        assert rejected_by_the_check(cluster, worker) == ["halves"]
+        cluster.gated.clear()
+    cluster.wait_until_steering(worker)
+
+
+def test_the_check_for_openshift_finds_the_pods_that_whole_cores_stop(
+    cluster: StoryCluster, worker: Worker
+) -> None:
+    gated = cluster.gated
+    cluster.upgrade_to(STORIES[1])
+    for pod in (DPDK, DATABASE, shape("odd", limits(3, 128))):
+        deploy(cluster, worker, pod, 1)
+    gated.wait_running(3)
+    assert rejected_by_the_check(cluster, worker) == []
+    assert rejected_by_the_check(cluster, worker, "On OpenShift, check for whole cores") == ["dpdk", "odd"]
+    with cluster.daemon_set():
+        cluster.page("Drain the node", worker).run()
+    with worker.kubelet.running_with({"cpuManagerPolicyOptions": {"full-pcpus-only": "true"}}):
+        cluster.wait_until_steering(worker)
+        cluster.page("Configure the kubelet", worker).run()
+
+        def denied() -> list[str]:
+            return sorted(name.split("-")[0] for name, pod in gated.pods().items() if "SMT" in denial_of(pod))
+
+        gated.wait(lambda: denied() == ["dpdk", "odd"], "the gate to deny the same pods", detail=denied)
+        gated.wait_running(1)
+        gated.clear()
+    cluster.wait_until_steering(worker)
+
+
+def test_pods_that_waited_during_the_drain_do_not_stop_steering(
+    cluster: StoryCluster, worker: Worker
+) -> None:
+    """If their init containers held their memory twice, no NUMA node would seem to have room for a third."""
+    gated = cluster.gated
+    cluster.upgrade_to(STORIES[3])
+    gated.kubectl("cordon", worker.name)
+    deploy(cluster, worker, shape("copying", limits(2, 900), init=limits(2, 900)), 2 * NUMA_NODES)
+    gated.wait(lambda: gated.phases()["Pending"] == 2 * NUMA_NODES, "the replicas to wait")
+    worker.kubelet.restart_with({})
+    cluster.wait_until_steering(worker)
+    cluster.page("Configure the kubelet", worker).run()
+    gated.wait_running(2 * NUMA_NODES)
+    assert Counter(numa for (numa,) in homes(worker).values()) == TWO_EACH
+
+    replaced = next(name for name, numa in homes(worker).items() if numa == [1])
+    gated.kubectl("delete", "pod", replaced)
+    gated.wait(lambda: replaced not in homes(worker), "the pod to go")
+    gated.wait_running(2 * NUMA_NODES)
+    assert "2 nodes: 2 ok" in cluster.page("Label the namespaces", worker).run()
+
+
+def test_a_static_pod_that_the_new_scope_stops_returns_with_its_manifest(
+    cluster: StoryCluster, worker: Worker
+) -> None:
+    gated, static = cluster.gated, shape(unique("static"), limits(4, 128), limits(8, 128))
+    name = f"{static.name}-{worker.name}"
+
+    def phase() -> object:
+        return gated.pods().get(name, {}).get("status", {}).get("phase")
+
+    cluster.upgrade_to(STORIES[1])
+    with worker.kubelet.running_with(CONTAINER_SCOPE):
+        cluster.wait_until_steering(worker)
+        deploy(cluster, worker, shape("filler", limits(24, 128)), 1)
+        gated.wait_running(1)
+        worker.static_pods.create(static)
+        try:
+            gated.wait_running(2)
+            assert homes(worker)[name] == [0, 1]
+            with cluster.daemon_set():
+                cluster.page("Drain the node", worker).run()
+            worker.kubelet.restart_with({"topologyManagerScope": KUBELET["topologyManagerScope"]})
+            gated.wait(lambda: phase() == "Failed", "the kubelet to reject the static pod", detail=phase)
+            worker.static_pods.delete(static.name)
+            gated.wait(lambda: phase() is None, "the static pod to go", detail=phase)
+            worker.static_pods.create(static)
+            gated.wait(lambda: phase() == "Running", "the static pod to return", detail=phase)
+            assert homes(worker)[name] == [0]
+        finally:
+            worker.static_pods.delete(static.name)
+            gated.clear()
+            gated.kubectl("uncordon", worker.name)
+    cluster.wait_until_steering(worker)
 
 
 def test_without_the_drain_the_new_scope_stops_a_running_pod(cluster: StoryCluster, worker: Worker) -> None:
