@@ -62,12 +62,15 @@ def test_fewer_weights_miss_the_story(number: int, weights: str) -> None:
     assert homes(scenario) == [[0]]
 
 
-@pytest.mark.parametrize("number", [4, 5])
-def test_a_worked_example_gives_steering_as_its_only_reason(number: int) -> None:
+@pytest.mark.parametrize(
+    ("number", "scores"),
+    [(4, "most-allocated: NUMA 1 scores 66, NUMA 0 31"), (5, "least-allocated: NUMA 1 scores 25, NUMA 0 75")],
+)
+def test_a_worked_example_gives_the_keps_scores_as_its_only_reason(number: int, scores: str) -> None:
     out = io.StringIO()
     assert main(["simulate", str(STORIES[number].scenario)], Console(out=out, err=io.StringIO(), env={})) == 0
     reasons = [line.strip() for line in out.getvalue().splitlines() if "reason:" in line]
-    assert reasons == ["reason: steered: NUMA 0 withheld, else NUMA 0"]
+    assert reasons == [f"reason: steered: NUMA 1 instead of NUMA 0 ({scores})"]
 
 
 def test_the_values_and_the_annotation_agree_with_the_table_and_the_kubelet() -> None:

@@ -258,9 +258,8 @@ def test_explain_shows_what_is_withheld(tmp_path):
     out = io.StringIO()
     assert main(["explain", str(file), "--pod", "upf-2"], Console(out=out, err=io.StringIO(), env={})) == 0
     text = out.getvalue()
-    assert "intel.com/vf: topology of free devices withheld on NUMA 0" in text
-    assert "without steering it would be NUMA 0" in text
-    assert "no: withheld" in text
+    assert "withholds NUMA 0 from the hints of intel.com/vf; the kubelet takes NUMA 1" in text
+    assert "without scores it would be NUMA 0" in text
 
 
 def test_why_not_is_in_the_table(tmp_path):

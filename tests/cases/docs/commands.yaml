@@ -51,7 +51,7 @@
     echo '  - create: {name: new, containers: [{name: main, cpu: 8, memory: 16Gi, nvidia.com/gpu: 4}]}' >>node.yaml
   test: "tests/demo/emulator/test_emulator_scenario.py"
 - {command: numaplace simulate node.yaml, test: "tests/demo/emulator/test_emulator_scenario.py"}
-- command: numaplace explain docs/examples/scenario.yaml --pod infer
+- command: numaplace explain docs/examples/story-4.yaml
   run: {exit: 0, prints: "Pod infer: admitted"}
 - command: numaplace explain docs/examples/scenario-variables.yaml
   run: {exit: 0, prints: "Variables of container main:"}

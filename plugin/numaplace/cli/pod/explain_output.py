@@ -10,39 +10,19 @@ from collections.abc import Iterator
 from typing import Any
 
 from numaplace.cli.output.cause import cause_document, cause_lines
-from numaplace.cli.output.table import BOLD, NOTHING, amount, paint, render_table
-from numaplace.cli.simulation.outcome import numa, request_text, steps_table
+from numaplace.cli.output.table import BOLD, NOTHING, paint, render_table
+from numaplace.cli.pod.explain_decision import SCORES, decision_text, is_scored
+from numaplace.cli.simulation.outcome import numa, steps_table
 from numaplace.core.explain.cause_text import why_shared
-from numaplace.core.model.mask import width
 from numaplace.core.model.names import CPU, ResourceName, Strategy
 from numaplace.core.model.ranges import ranges
 from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.text import why
-from numaplace.core.steering.text import decision_lines
-from numaplace.core.topology_manager.compare import Rule
-from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
+from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.document import numa_list, step_document
 from numaplace.simulate.simulator.explain import DecisionView, Explanation, Leftover, MaskView
-from numaplace.simulate.simulator.results import ContainerResult, Steered
-
-MOST_ROWS = 24
-
-RULES = {
-    Rule.NO_CANDIDATE: "no set of NUMA nodes satisfies every resource",
-    Rule.ONLY_CANDIDATE: "the only choice",
-    Rule.EMPTY: "the other candidate has no NUMA node",
-    Rule.PREFERRED: "preferred beats not preferred",
-    Rule.BEST_NON_PREFERRED: (
-        "no candidate is preferred, so the winner has as many NUMA nodes as the most demanding resource needs"
-    ),
-    Rule.SAME_MASK: "the same NUMA nodes",
-    Rule.NARROWEST: "fewer NUMA nodes",
-    Rule.CLOSEST: "closer NUMA nodes",
-    Rule.SCORE: "score",
-    Rule.BEST_FIT: "the best fit",
-    Rule.LOWEST_ID: "the lowest ids",
-}
+from numaplace.simulate.simulator.results import ContainerResult
 
 
 def as_document(explanation: Explanation) -> dict[str, Any]:
@@ -98,9 +78,17 @@ def _placement_document(container: str, resource: ResourceName, placement: Place
 
 
 def _decision_document(explanation: Explanation, decision: DecisionView) -> dict[str, Any]:
-    weights = explanation.options.weights
     return {
         "container": decision.container or None,
+        **_choice_document(decision),
+        "unheard": dict(decision.unheard),
+        "wouldHelp": cause_lines(explanation.cause) if decision is explanation.decisions[-1] else [],
+        "byStrategy": decision.by_strategy and _choice_document(decision.by_strategy),
+    }
+
+
+def _choice_document(decision: DecisionView) -> dict[str, Any]:
+    return {
         "affinity": numa_list(decision.hint.mask),
         "preferred": decision.hint.preferred,
         "admitted": decision.admitted,
@@ -110,14 +98,12 @@ def _decision_document(explanation: Explanation, decision: DecisionView) -> dict
             {
                 "name": resource,
                 "requested": needed,
-                "weight": weights.of(resource),
+                "weight": decision.options.weights.of(resource),
                 "anyNode": resource in decision.indifferent,
             }
             for resource, needed in decision.needs.items()
         ],
-        "unheard": dict(decision.unheard),
         "masks": [_mask_document(one) for one in decision.masks],
-        "wouldHelp": cause_lines(explanation.cause) if decision is explanation.decisions[-1] else [],
     }
 
 
@@ -143,8 +129,9 @@ def _mask_document(mask: MaskView) -> dict[str, Any]:
 
 def as_text(explanation: Explanation, *, colour: bool = False) -> str:
     parts = [_heading(explanation, colour=colour)]
-    parts.extend(_steering_text(one) for one in explanation.created.steering)
-    parts.extend(_decision_text(explanation, one, colour=colour) for one in explanation.decisions)
+    parts.extend(decision_text(one, explanation.policy, colour=colour) for one in explanation.decisions)
+    if any(map(is_scored, explanation.decisions)):
+        parts.append(SCORES)
     if not explanation.decisions:
         parts.append("The Topology Manager's policy is none: no hints are collected, and nothing is aligned.")
     if lines := [*cause_lines(explanation.cause), *_shared(explanation)]:
@@ -176,20 +163,12 @@ def _leftover_text(one: Leftover) -> str:
     )
 
 
-def _steering_text(steered: Steered) -> str:
-    before = f" before container {steered.container}" if steered.container else ""
-    lines = [f"Steering{before}:", *(f"- {line}" for line in decision_lines(steered.decision))]
-    stock = steered.stock
-    if stock is not None:
-        where = f"NUMA {numa(stock.mask)}" if stock.admitted else f"a rejection, {stock.reason}"
-        lines.append(f"- without steering it would be {where}")
-    return "\n".join(lines)
-
-
 def _placement_texts(explanation: Explanation, *, colour: bool) -> Iterator[str]:
     weights = _strategy_options(explanation).weights
     for container in explanation.created.containers:
         for resource, placement in container.placements.items():
+            if container.had_no_choice(resource) and placement.near is None:
+                continue
             lines = [
                 f"Container {container.name}, {resource}: the kubelet requests the plugin's preferred devices"
             ]
@@ -206,113 +185,21 @@ def _placement_texts(explanation: Explanation, *, colour: bool) -> Iterator[str]
 
 
 def _heading(explanation: Explanation, *, colour: bool) -> str:
-    options = _strategy_options(explanation)
     subject = "numaplace" if explanation.enforcement is Enforcement.NRI else "Topology Manager"
     settings = [f"{subject} {explanation.policy}", f"scope {explanation.scope}"]
-    if options.strategy is not Strategy.NONE:
-        by = " in the plugin" if explanation.plugin and subject != "numaplace" else ""
-        settings.append(f"strategy {options.strategy}{by}")
-        if options.weights.text:
-            settings.append(f"weights {options.weights.text}")
+    settings += _strategy_settings(explanation.options)
     if explanation.options.prefer_closest:
         settings.append("prefer-closest-numa-nodes")
     verdict = "admitted" if explanation.created.admitted else f"rejected, {explanation.created.reason}"
     title = paint(f"Pod {explanation.pod.name}: {verdict}", BOLD, colour=colour)
-    return f"{title}\n{', '.join(settings)}; {explanation.pod.qos} pod"
-
-
-def _decision_text(explanation: Explanation, decision: DecisionView, *, colour: bool) -> str:
-    subject = f"Container {decision.container}" if decision.container else "All containers together"
-    requested = request_text({**decision.needs, **decision.unheard}.items())
-    lines = [f"{subject}: {requested or 'no request that depends on NUMA nodes'}"]
-    if decision.unheard:
-        names = ", ".join(decision.unheard)
-        lines.append(
-            f"No set of NUMA nodes can provide that much {names}: the Topology Manager decides without it."
-        )
-    if decision.indifferent:
-        lines.append(f"No topology, so any NUMA node fits: {', '.join(decision.indifferent)}")
-    if len(decision.needs) > len(decision.indifferent):
-        lines.append(_mask_table(explanation, decision, colour=colour))
-    lines.append(_sentence(explanation, decision))
+    lines = [title, f"{', '.join(settings)}; {explanation.pod.qos} pod"]
+    if explanation.plugin and subject != "numaplace" and (own := [*_strategy_settings(explanation.plugin)]):
+        lines.append(f"numaplace applies the {', '.join(own)}")
     return "\n".join(lines)
 
 
-def _mask_table(explanation: Explanation, decision: DecisionView, *, colour: bool) -> str:
-    resources = [one for one in decision.needs if one not in decision.indifferent]
-    scored = explanation.options.strategy is not Strategy.NONE
-    headings = ["NUMA", *resources, *(["SCORE"] if scored else []), "OUTCOME"]
-    rows = []
-    if scored:
-        weights = [f"weight {explanation.options.weights.of(resource)}" for resource in resources]
-        rows.append(["", *weights, "", ""])
-    shown = _shown(decision)
-    for mask in shown:
-        score = str(mask.merged.score or NOTHING) if mask.merged is not None else NOTHING
-        cells = [_cell(mask, resource, scored=scored) for resource in resources]
-        outcome = _outcome(explanation, decision, mask)
-        rows.append([numa(mask.mask), *cells, *([score] if scored else []), outcome])
-    table = render_table(headings, rows, colour=colour)
-    left = len(decision.masks) - len(shown)
-    return table + (f"\n{left} wider sets of NUMA nodes are not shown (-o json has them)" if left else "")
-
-
-def _shown(decision: DecisionView) -> list[MaskView]:
-    """Return the NUMA node sets for the table.
-
-    If there are more than ``MOST_ROWS`` sets, the table is shortened. It keeps the single NUMA nodes, and the
-    candidate sets that have no more NUMA nodes than the chosen set.
-    """
-    if len(decision.masks) <= MOST_ROWS:
-        return list(decision.masks)
-    chosen = next((one for one in decision.masks if one.chosen), None)
-    limit = 1 if chosen is None else width(chosen.mask)
-    narrow = [
-        one for one in decision.masks if width(one.mask) <= limit and (one.merged or width(one.mask) == 1)
-    ]
-    shown = narrow[:MOST_ROWS]
-    return shown if chosen is None or chosen in shown else [*shown, chosen]
-
-
-def _cell(mask: MaskView, resource: ResourceName, *, scored: bool) -> str:
-    hint = mask.hints.get(resource)
-    if hint is not None:
-        word = "preferred" if hint.preferred else "possible"
-        return f"{word}, {hint.score}" if scored and hint.score else word
-    for lack in mask.lacks:
-        if lack.resource == resource:
-            return f"no: {amount(resource, lack.free)} of {amount(resource, lack.needed)} free"
-    return "no: withheld" if resource in mask.withheld else "no"
-
-
-def _outcome(explanation: Explanation, decision: DecisionView, mask: MaskView) -> str:
-    if mask.chosen:
-        return "chosen" if decision.admitted else "best, but rejected"
-    if mask.lost_by is not None:
-        return f"loses: {RULES[mask.lost_by]}"
-    if mask.vetoes:
-        return "impossible: " + ", ".join(mask.vetoes)
-    if explanation.policy is PolicyName.SINGLE_NUMA_NODE and width(mask.mask) > 1:
-        return "not one NUMA node"
-    if explanation.policy is PolicyName.SINGLE_NUMA_NODE:
-        return "not preferred by every resource"
-    return NOTHING
-
-
-def _sentence(explanation: Explanation, decision: DecisionView) -> str:
-    if not decision.admitted:
-        if decision.hint.mask is None or decision.rule is Rule.NO_CANDIDATE:
-            return f"Rejected: {RULES[Rule.NO_CANDIDATE]}."
-        return f"Rejected: NUMA {numa(decision.hint.mask)} is the best candidate, but not preferred."
-    if decision.hint.mask is None:
-        return "No preference: any NUMA node fits."
-    text = f"NUMA {numa(decision.hint.mask)}, decided by: {RULES[decision.rule]}"
-    if decision.rule is Rule.SCORE:
-        text += f" ({explanation.options.strategy})"
-    if decision.structural is not None and decision.structural != decision.hint.mask:
-        text += f"; without scores it would be NUMA {numa(decision.structural)}"
-    if decision.hint.preferred:
-        return f"{text}."
-    if explanation.policy is PolicyName.BEST_EFFORT:
-        return f"{text}; not preferred, which best-effort admits."
-    return f"{text}; not preferred, but numaplace cannot reject a pod without devices."
+def _strategy_settings(options: PolicyOptions) -> Iterator[str]:
+    if options.strategy is not Strategy.NONE:
+        yield f"strategy {options.strategy}"
+        if options.weights.text:
+            yield f"weights {options.weights.text}"

@@ -1,24 +1,16 @@
-"""Renders the results of a simulated run as tables.
-
-To *steer* is to publish some devices without their NUMA nodes, so that the kubelet chooses other NUMA nodes
-(``core.steering``). The NUMA nodes of those devices are then *withheld*. ``MARKER`` is a placeholder device
-that a pod without real devices requests, so that the pod can be steered too.
-"""
+"""Renders the results of a simulated run as tables."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 
 from numaplace.cli.output.table import NOTHING, YELLOW, amount, paint, render_table, sizes, table_with_details
-from numaplace.core.model.mask import nodes_of, union_of
-from numaplace.core.model.names import CPU, MARKER, ResourceName
+from numaplace.cli.simulation.steering_reasons import steered_reason, unsteered_reason
+from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.names import CPU, ResourceName
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
 from numaplace.core.placement.text import pairs_text, why
-from numaplace.core.steering.remedies import NO_ACTION, REMEDIES
-from numaplace.core.steering.text import refusal_text
-from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.score import utilization_score
 from numaplace.simulate.simulator.chance import Spread
 from numaplace.simulate.simulator.results import (
@@ -27,10 +19,8 @@ from numaplace.simulate.simulator.results import (
     Deleted,
     HealthChanged,
     NodeUse,
-    Steered,
     StepResult,
 )
-from numaplace.util.manual import with_installed_paths
 
 MOST_SETS = 4
 _HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY")
@@ -109,7 +99,7 @@ def _refused_by_steering(step: Created) -> str:
 def _why_of(step: Created, container: ContainerResult) -> Iterator[str]:
     """Yield lines that say why the container got its NUMA nodes, and how close its paired devices are."""
     for reason in _decided_by(step, container).splitlines():
-        if reason != NOTHING:
+        if reason not in ("", NOTHING):
             yield f"reason: {reason}"
     if container.pairs:
         yield f"pairs: {pairs_text(container.pairs)}"
@@ -123,27 +113,9 @@ def _decided_by(step: Created, container: ContainerResult) -> str:
     one = steered.get(container.name, steered.get(""))
     if one is None:
         return _why(container)
-    steers = any(resource in one.decision.withheld for resource in (*container.devices, MARKER))
-    lines = [_steered(one, container), _by_plugin(container) if steers else _why(container)]
-    return "\n".join(line for line in lines if line not in ("", NOTHING))
-
-
-def _steered(steered: Steered, container: ContainerResult) -> str:
-    decision = steered.decision
-    ours = [resource for resource in (*container.devices, MARKER) if resource in decision.withheld]
-    if ours:
-        hidden = nodes_of(union_of(decision.withheld[resource] for resource in ours))
-        stock = steered.stock
-        if stock is not None and stock.mask != container.affinity:
-            return f"steered: NUMA {ranges(hidden)} withheld, else NUMA {numa(stock.mask)}"
-        return f"steered: NUMA {ranges(hidden)} withheld"
-    requested = container.devices.keys() | ({MARKER} if MARKER in steered.resources else set())
-    reasons = [one for one in decision.refusals if not one.resources or one.resources & requested]
-    if not requested or not reasons:
-        return ""
-    text = f"not steered: {refusal_text(replace(reasons[0], resources=frozenset()))}"
-    has_remedy = REMEDIES[reasons[0].reason] != NO_ACTION
-    return with_installed_paths(f"{text}; see docs/troubleshooting.md") if has_remedy else text
+    if reason := steered_reason(one, container.affinity):
+        return f"{reason}\n{_by_plugin(container)}"
+    return f"{unsteered_reason(one, container.affinity)}\n{_why(container)}"
 
 
 def _by_plugin(container: ContainerResult) -> str:
@@ -154,7 +126,7 @@ def _by_plugin(container: ContainerResult) -> str:
     return "\n".join(
         f"{resource}: {why(one)}" if len(container.placements) > 1 else why(one)
         for resource, one in container.placements.items()
-        if container.affinity is None or one.choice.rule is not Rule.ONLY_CANDIDATE
+        if not container.had_no_choice(resource)
     )
 
 

@@ -113,6 +113,7 @@ CHANCE = (
     "Random: the kubelet offers and takes free devices in arbitrary order, here the lowest ids first.\n"
     "--runs 100 shows the frequency of each outcome."
 )
+AFTERWARDS = "The node after the last step (SCORE is the percentage allocated, at least 1):"
 
 
 def main(argv: Sequence[str], console: Console) -> int:
@@ -153,6 +154,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             by_chance(one) for step in run.steps if isinstance(step, Created) for one in step.containers
         ):
             console.say(f"{CHANCE}\n")
+        console.say(AFTERWARDS)
     console.say(node_table(run.node, colour=console.colour))
     if run.reserved_in_use:
         console.say(f"\n{reserved_text(run.reserved_in_use)}")

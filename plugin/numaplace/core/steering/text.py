@@ -1,4 +1,4 @@
-"""Renders steering decisions for ``explain``, ``inspect`` and the log.
+"""Renders steering decisions for Events, ``inspect``, ``simulate`` and the log.
 
 ``core.steering`` defines *steering*, *withheld set*, *marker*, *binding gate* and *turn*.
 """
@@ -148,8 +148,14 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     Reason.OFF: lambda _: "steering.mode is off",
 }
 
+
+def unsteerable_clause(subject: str) -> str:
+    """Return why a turn cannot steer the ``subject``, which is ``pod`` or ``container``."""
+    return f"the {subject} requests neither devices of numaplace nor {MARKER}"
+
+
 _IN_A_TURN: Mapping[Reason, str] = {
-    Reason.NOTHING_STEERABLE: f"the pod requests neither devices of numaplace nor {MARKER}",
+    Reason.NOTHING_STEERABLE: unsteerable_clause("pod"),
     Reason.STATE_UNKNOWN: "the node's state is not known",
     Reason.HELD_OFF: "a pod was rejected while topology was withheld",
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from numaplace.core.explain.cause import Cause, KnownNode, explain_pod
 from numaplace.core.managers.admission import Decision, Scope, is_manager_rejection
@@ -12,11 +13,12 @@ from numaplace.core.managers.memory.requests import container_requests, is_place
 from numaplace.core.model.mask import nodes_of, width
 from numaplace.core.model.names import CPU, MEMORY, Amounts, ResourceName, is_memory
 from numaplace.core.model.pod import ContainerKind, Pod
+from numaplace.core.model.topology import NumaTopology
 from numaplace.core.pinning.plan import aligned_resources
 from numaplace.core.prediction.model import model_of
-from numaplace.core.prediction.predict import Withheld
+from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.core.state.view import AlignmentPolicy
-from numaplace.core.topology_manager.compare import Criteria, Rule, compare, criteria_for
+from numaplace.core.topology_manager.compare import Rule, compare, criteria_for
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.merge import filter_providers_hints, max_of_min_affinity_counts
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
@@ -24,7 +26,7 @@ from numaplace.core.topology_manager.policy import single_node_hints
 from numaplace.simulate.scenario.records import Create, Enforcement, Scenario
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
-from numaplace.simulate.simulator.results import Created, NodeUse
+from numaplace.simulate.simulator.results import Created, NodeUse, Steered
 from numaplace.simulate.simulator.run import Simulator
 from numaplace.util.errors import InputError
 
@@ -72,6 +74,9 @@ class DecisionView:
     - ``structural`` is the mask that would be chosen if no allocation strategy scored the NUMA nodes.
     - ``unheard`` is the requested memory that no set of NUMA nodes can provide. The memory manager then gives
       no hint at all, so the decision ignores memory.
+    - ``options`` has the strategy and the weights of this decision.
+    - ``steered`` is the steering decision that preceded this one, if numaplace steers.
+    - ``by_strategy`` is then the same decision with the true topology and numaplace's strategy (``ranking``).
     """
 
     container: str
@@ -82,7 +87,10 @@ class DecisionView:
     admitted: bool
     rule: Rule
     structural: int | None
+    options: PolicyOptions
     unheard: Amounts = field(default_factory=dict)
+    steered: Steered | None = None
+    by_strategy: DecisionView | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,13 +178,7 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
         options=options,
         plugin=plugin if scenario.enforcement.plugin_decides else None,
         decisions=tuple(
-            _decision(
-                create.pod,
-                decision,
-                use,
-                _criteria(simulator.managers, policy, create.pod, decision),
-                withheld=_withheld(created, decision.container),
-            )
+            _explained(create.pod, created, decision, use=use, managers=simulator.managers, policy=policy)
             for decision, use in zip(created.decisions, uses, strict=True)
         ),
         leftovers=leftovers,
@@ -194,32 +196,45 @@ def _leftovers(node: SimulatedNode) -> Iterator[Leftover]:
                 yield Leftover(pod.name, container.name, left)
 
 
-def _criteria(managers: Managers, policy: PolicyName, pod: Pod, decision: Decision) -> Criteria:
-    filtered = filter_providers_hints(decision.hints)
-    if policy is PolicyName.SINGLE_NUMA_NODE:
-        filtered = single_node_hints(filtered)
+def _explained(
+    pod: Pod,
+    created: Created,
+    decision: Decision,
+    *,
+    use: Sequence[NodeUse],
+    managers: Managers,
+    policy: PolicyName,
+) -> DecisionView:
     options = managers.options
     if managers.allocator is not None:
         options = managers.allocator.settings.options_for(pod, aligned_resources(decision.hints))
-    best = max_of_min_affinity_counts(filtered)
-    return criteria_for(managers.topology, policy, options=options, best_non_preferred=best)
-
-
-def _withheld(created: Created, container: str) -> Withheld:
-    for one in created.steering:
-        if one.container == container:
-            return one.decision.withheld
-    return {}
+    view_of = partial(_decision, pod, use=use, topology=managers.topology, policy=policy)
+    steered = next((one for one in created.steering if one.container == decision.container), None)
+    if steered is None:
+        return view_of(decision, options=options)
+    ranking = steered.ranking
+    return replace(
+        view_of(decision, options=options, withheld=steered.decision.withheld),
+        steered=steered,
+        by_strategy=None if ranking is None else view_of(ranking.decision, options=ranking.options),
+    )
 
 
 def _decision(
     pod: Pod,
     decision: Decision,
-    use: Sequence[NodeUse],
-    criteria: Criteria,
     *,
-    withheld: Withheld,
+    use: Sequence[NodeUse],
+    topology: NumaTopology,
+    policy: PolicyName,
+    options: PolicyOptions,
+    withheld: Withheld = NOTHING_WITHHELD,
 ) -> DecisionView:
+    filtered = filter_providers_hints(decision.hints)
+    if policy is PolicyName.SINGLE_NUMA_NODE:
+        filtered = single_node_hints(filtered)
+    best = max_of_min_affinity_counts(filtered)
+    criteria = criteria_for(topology, policy, options=options, best_non_preferred=best)
     selection = decision.result.selection
     offers = {resource: hints for provider in decision.hints for resource, hints in provider.items()}
     indifferent = tuple(resource for resource, hints in offers.items() if hints is None)
@@ -260,6 +275,7 @@ def _decision(
         admitted=decision.result.admit,
         rule=decision.result.rule,
         structural=None if selection is None else selection.structural.mask,
+        options=options,
         unheard={
             resource: needed
             for resource, needed in needs.items()

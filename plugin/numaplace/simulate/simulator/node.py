@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 
-from numaplace.core.managers.admission import Merge, Scope
+from numaplace.core.managers.admission import Hints, Merge, Scope
 from numaplace.core.managers.cpu.bits import bits_of
 from numaplace.core.managers.cpu.policy import NoneCpuPolicy
 from numaplace.core.managers.cpu.state import CpuState
@@ -187,6 +187,14 @@ class SimulatedNode:
         self.withheld = withheld
         for resource in concerned - {MARKER}:
             self._publish(resource)
+
+    def true_device_hints(self, pod: Pod, container: Container | None) -> Hints:
+        """Return the device manager's hints for a container or the whole pod, as if nothing were withheld."""
+        withheld, provider = self.withheld, self.kubelet.devices
+        self.publish(NOTHING_WITHHELD)
+        hints = provider.pod_hints(pod) if container is None else provider.container_hints(pod, container)
+        self.publish(withheld)
+        return hints
 
     def _publish(self, resource: ResourceName) -> None:
         devices, in_use = self._hardware[resource].values(), self.devices.in_use(resource)

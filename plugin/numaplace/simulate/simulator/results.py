@@ -19,6 +19,7 @@ from numaplace.core.prediction.harm import Prediction
 from numaplace.core.steering.decision import SteeringDecision
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.hint import Hint
+from numaplace.simulate.simulator.ranking import Ranking
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +81,10 @@ class ContainerResult:
             touched = touched | (home.intersection(nodes) or set(nodes))
         return tuple(sorted(touched))
 
+    def had_no_choice(self, resource: ResourceName) -> bool:
+        """Return whether the Topology Manager left numaplace one set of NUMA nodes for the resource."""
+        return self.affinity is not None and self.placements[resource].choice.rule is Rule.ONLY_CANDIDATE
+
 
 @dataclass(frozen=True, slots=True)
 class Steered:
@@ -87,13 +92,17 @@ class Steered:
 
     The Topology Manager's decision is for ``container``, or for the whole pod if ``container`` is empty.
     ``resources`` are the requested resources. ``stock`` is the result that the kubelet would reach without
-    steering, or ``None`` if steering hides no topology of these resources.
+    steering, or ``None`` if steering hides no topology of these resources. ``unsteerable`` says why steering
+    can never act on this request, and is empty if it can. ``ranking`` is ``None`` if numaplace applies no
+    strategy to the request, or if no requested resource has a hint.
     """
 
     container: str
     decision: SteeringDecision
     resources: tuple[ResourceName, ...] = ()
     stock: Prediction | None = None
+    unsteerable: str = ""
+    ranking: Ranking | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -193,6 +193,8 @@ class Simulator:
         assert self._policy_merge is not None  # noqa: S101 - not called under policy none
         if self._observe is not None:
             self._observe(self.node.use())
+        if self._steering is not None:
+            self._steering.deciding(hints)
         return self._policy_merge(with_marker(hints, self.node.withheld, self.node.topology))
 
     def _answer(self, call: PreferredCall, pod: Pod, container: Container) -> Sequence[DeviceId] | None:

@@ -16,6 +16,7 @@ NUMA node.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from dataclasses import replace
 
 from numaplace.adapters.kubelet.config.model import KnownKubelet, steering_node
@@ -24,8 +25,8 @@ from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.model.located import shared_resources
-from numaplace.core.model.names import MARKER, ResourceName
-from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.names import MARKER, ResourceName, Strategy
+from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import request_of
@@ -39,10 +40,14 @@ from numaplace.core.steering.guess.learned_requests import REMEMBERED_REQUESTS
 from numaplace.core.steering.guess.triggers import state_for_guessing
 from numaplace.core.steering.known_state import known_state
 from numaplace.core.steering.preconditions import node_refusal
-from numaplace.core.steering.turn import Turn, plan_turn
+from numaplace.core.steering.text import unsteerable_clause
+from numaplace.core.steering.turn import Turn, grants_of, plan_turn
+from numaplace.core.topology_manager.merge import ProvidersHints
+from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.simulate.scenario.records import Scenario
 from numaplace.simulate.simulator.managers import Managers
 from numaplace.simulate.simulator.node import SimulatedNode
+from numaplace.simulate.simulator.ranking import rank
 from numaplace.simulate.simulator.results import Steered
 
 DEFAULT_MINOR = 37
@@ -77,11 +82,14 @@ class Publisher(ABC):
     """
 
     _EXTRA_RESOURCES: frozenset[ResourceName] = frozenset()
+    _next: tuple[Pod, Container | None]
+    """The subject of the Topology Manager's next decision."""
 
     def __init__(self, node: SimulatedNode, managers: Managers, scenario: Scenario) -> None:
         self.steered: tuple[Steered, ...] = ()
         self._node = node
         self._settings = scenario.placement
+        self._policy, self._kubelet_options = scenario.kubelet.policy, managers.options
         steerable = self._EXTRA_RESOURCES.union(node.devices.resources) - scenario.attached
         self._known = _model_of(scenario, managers, steerable)
         # Both the kubelet's configuration and an untested kubelet version can turn steering off. If both do,
@@ -92,13 +100,37 @@ class Publisher(ABC):
 
     def begin(self, pod: Pod) -> None:
         self.steered = ()
-        self._publish(pod, pod.in_order[0] if self._known.scope is Scope.CONTAINER else None)
+        self._prepare(pod, pod.in_order[0] if self._known.scope is Scope.CONTAINER else None)
 
     def allocated(self, pod: Pod, container: Container) -> None:
         """Under the scope ``container``, publish the topology for the pod's next container."""
         following = pod.in_order[pod.in_order.index(container) + 1 :]
         if following and self._known.scope is Scope.CONTAINER:
-            self._publish(pod, following[0])
+            self._prepare(pod, following[0])
+
+    def deciding(self, hints: ProvidersHints) -> None:
+        """Add the strategy's ranking to the last of ``steered``. The Topology Manager has these ``hints``."""
+        if self._kubelet_options.strategy is not Strategy.NONE:
+            return
+        (pod, container), (*earlier, last) = self._next, self.steered
+        if self._node.withheld.keys() - {MARKER}:
+            hints = (self._node.true_device_hints(pod, container), *hints[1:])
+        own = self._options_for(pod, [name for name, offered in hints[0].items() if offered is not None])
+        is_hinted = any(offered for provider in hints for offered in provider.values())
+        if own.strategy is Strategy.NONE or not is_hinted:
+            return
+        options = replace(self._kubelet_options, strategy=own.strategy, weights=own.weights)
+        ranking = rank(
+            last.container, hints, topology=self._node.topology, policy=self._policy, options=options
+        )
+        self.steered = (*earlier, replace(last, ranking=ranking))
+
+    def _prepare(self, pod: Pod, container: Container | None) -> None:
+        self._next = (pod, container)
+        steered = self._publish(pod, container)
+        if not grants_of(pod.in_order if container is None else (container,), self._known):
+            steered = replace(steered, unsteerable=self._why_unsteerable(container))
+        self.steered = (*self.steered, steered)
 
     def _specs(self, admitting: Pod) -> Specs:
         running = {pod.key: pod for pod in self._node.kubelet.pods.values()}
@@ -108,7 +140,15 @@ class Publisher(ABC):
     def admitted(self, pod: Pod) -> None: ...
 
     @abstractmethod
-    def _publish(self, pod: Pod, container: Container | None) -> None: ...
+    def _publish(self, pod: Pod, container: Container | None) -> Steered: ...
+
+    @abstractmethod
+    def _options_for(self, pod: Pod, devices: Sequence[ResourceName]) -> PolicyOptions:
+        """Return the strategy and the weights by which a request with these devices is steered."""
+
+    @abstractmethod
+    def _why_unsteerable(self, container: Container | None) -> str:
+        """Return the reason for a container, or a whole pod, that requests no steerable resource."""
 
 
 class Steering(Publisher):
@@ -122,7 +162,7 @@ class Steering(Publisher):
             others = [one for one in self._seen if one != request]
             self._seen = (*others, request)[-REMEMBERED_REQUESTS:]
 
-    def _publish(self, pod: Pod, container: Container | None) -> None:
+    def _publish(self, pod: Pod, container: Container | None) -> Steered:
         state = state_for_guessing(
             self._known, self._node.snapshot(pod), specs=self._specs(pod), unlisted={}, admitting={pod.key}
         )
@@ -134,7 +174,15 @@ class Steering(Publisher):
             known = (one.stock for one in decision.requests if one.request == unit)
             stock = next(known, None) or predict(self._known, state, unit)
         name = "" if container is None else container.name
-        self.steered = (*self.steered, Steered(name, decision, tuple(unit.total), stock))
+        return Steered(name, decision, tuple(unit.total), stock)
+
+    def _options_for(self, pod: Pod, devices: Sequence[ResourceName]) -> PolicyOptions:
+        # The topology is published before the pod is known, so the pod's annotations do not count.
+        withheld = self._node.withheld.keys() & devices
+        return self._settings.options_for(None, withheld or self._known.steerable.intersection(devices))
+
+    def _why_unsteerable(self, container: Container | None) -> str:
+        return "without the gate, steering needs a device whose topology numaplace publishes"
 
     def _decision(self, state: ManagersState | StateUnknown) -> SteeringDecision:
         if self._off is not None:
@@ -172,7 +220,7 @@ class Turns(Publisher):
     def admitted(self, pod: Pod) -> None:
         self._node.publish(NOTHING_WITHHELD)
 
-    def _publish(self, pod: Pod, container: Container | None) -> None:
+    def _publish(self, pod: Pod, container: Container | None) -> Steered:
         name = "" if container is None else container.name
         decision = next((step.decision for step in self._turn.steps if step.container == name), None)
         if decision is None:
@@ -182,4 +230,13 @@ class Turns(Publisher):
             decision = replace(decision, refusals=(self._turn.refusal,))
         self._node.publish(decision.withheld)
         stock = decision.requests[0].stock if decision.steers else None
-        self.steered = (*self.steered, Steered(name, decision, tuple(amounts_of(pod, container)), stock))
+        return Steered(name, decision, tuple(amounts_of(pod, container)), stock)
+
+    def _options_for(self, pod: Pod, devices: Sequence[ResourceName]) -> PolicyOptions:
+        return self._settings.options_for(pod, devices)
+
+    def _why_unsteerable(self, container: Container | None) -> str:
+        if container is not None and container.kind is ContainerKind.INIT:
+            # Do not name the marker, which can fail a pod if an init container requests it.
+            return "the kubelet places this init container by itself"
+        return unsteerable_clause("pod" if container is None else "container")

@@ -1,0 +1,87 @@
+"""Says why a simulated container is on its NUMA nodes, where numaplace steers the kubelet.
+
+``simulate.simulator.ranking`` has the scores. In each function, ``mask`` has the NUMA nodes that the kubelet
+has chosen.
+"""
+
+from __future__ import annotations
+
+from numaplace.core.placement.text import numa_text, scores_text
+from numaplace.core.steering.decision import NOTHING_TO_DO, Reason, Refusal, WithoutSteering
+from numaplace.core.steering.remedies import NO_ACTION, REMEDIES
+from numaplace.core.steering.text import refusal_clause, steered_text
+from numaplace.core.topology_manager.compare import Rule
+from numaplace.simulate.simulator.ranking import Ranking
+from numaplace.simulate.simulator.results import Steered
+from numaplace.util.manual import with_installed_paths
+
+_UNFORESEEN = "numaplace had planned for other requests, or does not see all allocations"
+"""Without the gate, the next request is a guess. And PodResources omits the resources of init containers."""
+
+
+def steered_reason(steered: Steered, mask: int | None) -> str:
+    """Return the reason with the scores, if steering has moved the container or did not need to; else ""."""
+    ranking = steered.ranking
+    if ranking is None or mask is None or ranking.stock_mask is None:
+        return ""
+    if mask != ranking.stock_mask:
+        otherwise = WithoutSteering(ranking.stock_mask, ranking.scores(mask, ranking.stock_mask))
+        text = steered_text(mask, instead_of=otherwise, strategy=ranking.options.strategy)
+        return text + _missed(ranking, mask)
+    if why_not_steered(steered, mask) or not ranking.winner.preferred:
+        return ""
+    return f"no steering needed ({_why_best(ranking)})"
+
+
+def unsteered_reason(steered: Steered, mask: int | None) -> str:
+    """Return why steering has left the choice to the kubelet, and the strategy's choice if that differs."""
+    if not (why := why_not_steered(steered, mask)):
+        return ""
+    return f"not steered: {why}{_missed(steered.ranking, mask) if steered.ranking else ''}"
+
+
+def why_not_steered(steered: Steered, mask: int | None) -> str:
+    """Return the obstacle to steering, or "" if there is none that matters to this request.
+
+    A request that steering cannot act on has no obstacle while the kubelet's choice is the strategy's.
+    """
+    ranking = steered.ranking
+    misses = ranking is not None and ranking.winner.mask != mask
+    if steered.unsteerable:
+        return steered.unsteerable if misses else ""
+    harmless = {Reason.NOTHING_TO_GAIN} if ranking is None else NOTHING_TO_DO
+    for refusal in steered.decision.refusals:
+        applies = not refusal.resources or not refusal.resources.isdisjoint(steered.resources)
+        if applies and refusal.reason not in harmless:
+            return _with_reference(refusal)
+    return _UNFORESEEN if misses else ""
+
+
+def _with_reference(refusal: Refusal) -> str:
+    if REMEDIES[refusal.reason] == NO_ACTION:
+        return refusal_clause(refusal)
+    page = with_installed_paths("docs/troubleshooting.md")
+    return f"{refusal_clause(refusal)} (see {refusal.reason} in {page})"
+
+
+def _missed(ranking: Ranking, mask: int | None) -> str:
+    wanted = ranking.winner.mask
+    if wanted == mask:
+        return ""
+    text = f"; {ranking.options.strategy} prefers {numa_text(wanted)}"
+    scores = ranking.scores(wanted, mask)
+    return f"{text} ({scores_text(scores)})" if scores else text
+
+
+def _why_best(ranking: Ranking) -> str:
+    winner, runner_up, strategy = ranking.winner, ranking.runner_up, ranking.options.strategy
+    best = numa_text(winner.mask)
+    if runner_up is None:
+        return f"only {best} can align the request"
+    if ranking.rule is Rule.SCORE:
+        return f"{strategy}: {scores_text(ranking.scores(winner.mask, runner_up.mask))}"
+    if ranking.rule is not Rule.LOWEST_ID:
+        return f"{best} is the {ranking.rule} set"
+    if winner.score and runner_up.score:
+        return f"{strategy}: {best} ties with {numa_text(runner_up.mask)} at the score {winner.score}"
+    return "no score, so the lowest id wins"
