@@ -260,6 +260,27 @@ def test_the_comparison_begins_with_the_answer_and_fits_100_columns(machine, run
     assert max(map(len, (out + notes).splitlines())) <= 100
 
 
+@each_format
+@pytest.mark.parametrize(
+    ("layout", "without_nic"),
+    [
+        (["GGN", "GG"], "1"),
+        (["GGGG", "GGGGN"], "0"),
+        (["GN", "G", "GN", "G"], "1,3"),
+        (["GGN", "GG N"], None),
+        (["GG", "GG"], None),
+    ],
+)
+def test_the_comparison_names_gpus_whose_nics_are_all_remote(write, layout, without_nic, run, tmp_path):
+    saved = tmp_path / "saved.yaml"
+    saved.write_text(run(write(layout))[1])
+    for _, out, _ in (
+        run(write(layout), "--compare", "--runs", "2"),
+        command(saved, "--compare", "--runs", 2),
+    ):
+        assert re.findall(r"NUMA (\S+) has GPUs but no NIC", out) == ([without_nic] if without_nic else [])
+
+
 def test_the_machine_is_drawn_and_verbose_adds_the_tables(run):
     brief, verbose = (run(smi(["GG", "GG"]), "--compare", *more)[1] for more in ((), ["--verbose"]))
     assert re.search(r"RESOURCE +without numaplace +pack\n", brief)

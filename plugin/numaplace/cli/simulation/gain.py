@@ -15,6 +15,8 @@ from math import comb
 from numaplace.cli.output.slots import FREE, Slots, draw
 from numaplace.core.model.located import packable_gpus
 from numaplace.core.model.names import GOALS, ResourceName, Strategy
+from numaplace.core.model.pci import DeviceKind, Level, Site, level_between, nodes_of_site
+from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
 from numaplace.simulate.scenario.records import Create, Enforcement, Machine, Scenario
 from numaplace.simulate.simulator.comparison import Compared, Setting, with_setting
@@ -27,6 +29,10 @@ SHARED_NICS = (
     "NICs gain nothing if each pod sees all of them, as with shared RDMA devices or the host's network."
 )
 ALL_LINKED = "NVLink or XGMI joins all these GPUs, so a split alone matters little: docs/gains.md."
+REMOTE_NICS = (
+    "NUMA {nodes} has GPUs but no NIC, so pods there get a NIC of another NUMA node, also with numaplace.\n"
+    "The figures count that neither as a split nor as a GPU without a near NIC: docs/gains.md."
+)
 BETWEEN_NODES = (
     "This compares one node. In a cluster, pack also prefers the nodes that can align a pod, and keeps\n"
     "whole nodes free for large pods: docs/gains.md."
@@ -80,8 +86,7 @@ def gain_sentences(
         yield from _verdicts(for_gpus, "for GPUs alone")
     else:
         yield from _verdicts(changes, subject)
-    if note := split_note(machine, found):
-        yield note
+    yield from machine_notes(machine, found)
     if GOALS[goal] is Strategy.MOST_ALLOCATED and packable_gpus(machine.located):
         yield with_installed_paths(BETWEEN_NODES)
     more = round(placed.measures.unpinned - pinned.measures.unpinned)
@@ -89,7 +94,32 @@ def gain_sentences(
         yield f"On request, {counted(more, 'container')} can also get exclusive CPUs (nri.mode: exclusive)."
 
 
-def split_note(machine: Machine, found: Sequence[Compared]) -> str:
+def machine_notes(machine: Machine, found: Sequence[Compared]) -> Iterator[str]:
+    """Yield the properties of the machine that change what the figures of a comparison mean."""
+    yield from filter(None, (_remote_nic_note(machine, found), _split_note(machine, found)))
+
+
+def _remote_nic_note(machine: Machine, found: Sequence[Compared]) -> str:
+    """Return a note if pods pair GPUs with NICs, and some GPUs have all NICs on other NUMA nodes; else "".
+
+    The measures excuse such a GPU, because no placement could give it a nearer NIC (``core.state.gpu_nics``).
+    So with all NICs on socket 0, a pod on socket 1 counts neither as split nor as lacking a near NIC.
+    """
+    sites: dict[DeviceKind, set[Site]] = defaultdict(set)
+    for located in machine.located.values():
+        sites[located.kind].update(located.sites.values())
+    nodes = {
+        node
+        for gpu in sites[DeviceKind.GPU]
+        if all(level_between(gpu, nic) is Level.SYS for nic in sites[DeviceKind.NIC])
+        for node in nodes_of_site(gpu)
+    }
+    if not nodes or not any(one.measures.gpus for one in found):
+        return ""
+    return with_installed_paths(REMOTE_NICS.format(nodes=ranges(nodes)))
+
+
+def _split_note(machine: Machine, found: Sequence[Compared]) -> str:
     """Return a note that splits matter little on this machine, or "" if the note does not apply.
 
     The note applies if some containers are split, and NVLink or XGMI connects every pair of GPUs. Traffic

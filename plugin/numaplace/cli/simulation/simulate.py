@@ -15,7 +15,7 @@ from numaplace.cli.node.inspection import add_node_options
 from numaplace.cli.output.progress import Progress
 from numaplace.cli.output.table import filled
 from numaplace.cli.simulation.comparison import comparison_document, comparison_tables
-from numaplace.cli.simulation.gain import gain_sentences, picture, settings_of, split_note
+from numaplace.cli.simulation.gain import gain_sentences, machine_notes, picture, settings_of
 from numaplace.cli.simulation.outcome import by_chance, node_table, spread_table, steps_table, summary
 from numaplace.core.model.text import counted
 from numaplace.simulate.plugins.choice import baseline_text
@@ -248,7 +248,7 @@ def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
         console.say_result({**document, "notes": notes}, arguments.output)
     else:
         console.say(comparison_tables(scenario, found, now=now, colour=console.colour))
-        if note := split_note(scenario.machine, found):
+        for note in machine_notes(scenario.machine, found):
             console.say(f"\n{note}")
     return 0
 
