@@ -39,7 +39,27 @@
     - 's.yaml:6: node.numaNodes[3].hugepages-1Gi: hugepages are more than the node''s memory'
     - 's.yaml:6: node.numaNodes[3].id: duplicate NUMA node 1'
     - 's.yaml:6: node.numaNodes[3].cpus: CPU 2 is also on NUMA node 0'
-    - 's.yaml:7: node.numaNodes[4].hugepages-1Gi: is not a whole number of pages'
+    - 's.yaml:7: node.numaNodes[4].hugepages-1Gi: "1536Mi" is not a whole number of pages: must be a multiple of 1Gi'
+- id: a count of hugepages instead of their size
+  text: |
+    node: {numaNodes: [{id: 0, memory: 128Gi, hugepages-1Gi: 64, hugepages-2Mi: 1024}]}
+  problems:
+    - 'hugepages-1Gi: "64" is not a whole number of pages: must be a multiple of 1Gi; for 64 pages, write 64Gi'
+    - 'hugepages-2Mi: "1024" is not a whole number of pages: must be a multiple of 2Mi; for 1024 pages, write 2Gi'
+- id: the chart's values pasted into placement
+  text: |
+    node: {numaNodes: [{id: 0}]}
+    placement:
+      config: {weights: cpu=0}
+      placement: {scope: pod}
+  problems:
+    - "s.yaml:3: placement.config: a scenario has no such level: put the keys"
+    - "s.yaml:4: placement.placement: a scenario has no such level: put the keys"
+- id: no reservedMemory beside a stated reservation
+  text: |
+    node: {numaNodes: [{id: 0, memory: 8Gi}]}
+    kubelet: {memoryManagerPolicy: Static, systemReserved: {memory: 1000Mi}}
+  problems: ["memory adds up to 0 bytes over all NUMA nodes but must be 1153433600"]
 - id: required keys with nothing after them
   text: |
     node:
@@ -243,7 +263,7 @@
   problems:
     - "s.yaml:4: kubelet.topologyManagerPolicyOptions: Topology Manager policy option 'numa-allocation-strategy' is alpha"
     - "s.yaml:5: kubelet.cpuManagerPolicy: CPU Manager policy option 'align-by-socket' is alpha"
-    - "s.yaml:8: kubelet.memoryManagerPolicy: reservedMemory: memory adds up to 0 bytes"
+    - 's.yaml:8: kubelet.memoryManagerPolicy: Static needs "reservedMemory", such as [{numaNode: 0, limits: {memory: 1Gi}}]'
 - id: "kubernetes#124144 max-allowable-numa-nodes is a number"
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}

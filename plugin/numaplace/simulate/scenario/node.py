@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import combinations
 
-from numaplace.config.yamlfile.document import Items, Node, Scalar, Section, is_null
+from numaplace.config.yamlfile.document import Items, Node, Scalar, Section, is_null, text_at
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import BOOL, TEXT, choice, integer
 from numaplace.config.yamlfile.names import CPU_LIST, DEVICE_ID, NUMA_NODE, PCI_NAME, RESOURCE_NAME
@@ -18,6 +18,8 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.kinds import usual_kind
 from numaplace.core.model.names import MEMORY, DeviceId, ResourceName, is_memory
 from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.quantity import binary_text
+from numaplace.core.model.text import counted
 from numaplace.simulate.scenario.amounts import page_size, read_amounts
 from numaplace.simulate.scenario.records import CpuGroups, Links, Machine, NumaNode
 
@@ -96,12 +98,24 @@ def _read_numa_node(keys: Keys) -> NumaNode:
     hugepages = {name: size for name, size in sizes.items() if name != MEMORY}
     for name, size in hugepages.items():
         if size % page_size(name):
-            keys.problem("is not a whole number of pages", name=name)
+            keys.problem(_partial_page(name, size, written=text_at(keys.section, name)), name=name)
     if sum(hugepages.values()) > sizes.get(MEMORY, 0):
         keys.problem(
             "hugepages are more than the node's memory, which includes them", name=next(iter(hugepages))
         )
     return NumaNode(id_, cpus, sizes)
+
+
+def _partial_page(resource: ResourceName, size_bytes: int, *, written: str) -> str:
+    """Return the problem with an amount of hugepages that is no multiple of the page size.
+
+    Kernel settings count pages, so a number without a unit was probably meant as a count.
+    """
+    page_bytes = page_size(resource)
+    text = f'"{written}" is not a whole number of pages: must be a multiple of {binary_text(page_bytes)}'
+    if not written.isdigit():
+        return text
+    return f"{text}; for {counted(size_bytes, 'page')}, write {binary_text(size_bytes * page_bytes)}"
 
 
 def read_cpus(keys: Keys, name: str, node: Node | None) -> frozenset[int]:

@@ -51,6 +51,7 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
     valid = keys.problems.total == before
     given = keys.take("enforcement") is not None
     enforcement = keys.value("enforcement", _ENFORCEMENT, Enforcement.OFF)
+    _reject_nesting(keys)
     keys.reject_unknown_keys()
     if not valid:
         return scenario
@@ -97,6 +98,18 @@ def with_placement(scenario: Scenario, keys: Keys) -> Scenario:
             if name not in devices
         ),
     )
+
+
+def _reject_nesting(keys: Keys) -> None:
+    """Say where the keys belong, if the chart's ``config`` or the daemon's ``placement`` was pasted whole."""
+    for name in ("config", "placement"):
+        if name in keys.section.entries:
+            keys.done.add(name)
+            keys.problem(
+                "a scenario has no such level: put the keys of the chart's config and config.placement "
+                "directly into placement, as in placement: {goal: spread, scope: pod}",
+                name=name,
+            )
 
 
 def own_resources(config: Config) -> set[ResourceName]:

@@ -73,10 +73,15 @@ def node_fit(settings: ScenarioKubelet, machine: Machine) -> NodeFit:
 def reserved_memory_bytes(settings: ScenarioKubelet, machine: Machine) -> dict[ResourceName, int]:
     """Return the memory and hugepages that the node reserves, which ``reservedMemory`` has to add up to.
 
-    If the scenario states no reservation, the sum of ``reservedMemory`` is used.
+    If the scenario states no reservation, the sum of ``reservedMemory`` is used. Any sum is then valid, so
+    the ``InputError`` for a static memory manager without ``reservedMemory`` demands no particular amount.
     """
-    if settings.reservation.numa_memory and not settings.states_reservation:
-        return stated_reservation(settings)
+    if not settings.states_reservation:
+        if settings.reservation.numa_memory:
+            return stated_reservation(settings)
+        if settings.memory_policy == "Static":
+            example = f"[{{numaNode: {machine.ids[0]}, limits: {{memory: 1Gi}}}}]"
+            raise InputError(f'Static needs "reservedMemory", such as {example}')
     return dict(settings.reservation.memory(capacity_bytes=capacity(machine).get(MEMORY, 0)))
 
 
