@@ -689,10 +689,9 @@ def test_values_in_the_documents_render(number: int, tmp_path: Path) -> None:
 
 def test_helm_commands_in_the_documents_are_understood(tmp_path: Path) -> None:
     (tmp_path / "values.yaml").write_text((ROOT / "docs/examples/values.yaml").read_text())
-    pages = "".join((ROOT / name).read_text() for name in ("README.md", "docs/quickstart.md")).replace(
-        "\\\n", ""
-    )
-    commands = re.findall(r"^ *helm (install|upgrade) (.*)$", pages, re.M)
+    names = ("README.md", "docs/quickstart.md", "docs/install.md")
+    pages = "".join((ROOT / name).read_text() for name in names).replace("\\\n", "")
+    commands = re.findall(r"^ *helm (install|upgrade|template) ([^>\n]*)", pages, re.M)
     assert commands
     for _, arguments in commands:
         words = shlex.split(

@@ -12,7 +12,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 
 {{- define "numaplace.problems" -}}
 {{- if not .Values.image.repository }}
-- image.repository: is not set, and there is no published image yet. Build and push one (docs/install.md), and set its name here.
+- image.repository: is not set, and there is no published image yet. Build and push one ("Install" in the repository's README.md), and set its name here.
 {{- end }}
 {{- if regexMatch "://|:[^/]*$" (toString .Values.image.repository) }}
 - image.repository: is {{ .Values.image.repository }}, but must be a name without scheme, tag or digest. Use image.tag and image.digest.

@@ -8,8 +8,8 @@
 
 - {command: make demo, target: test}
 - {command: make test, target: test}
-- {command: make e2e-kind, target: e2e-kind}
-- {command: make e2e-guest, target: e2e-guest}
+- command: helm template numaplace charts/numaplace --namespace numaplace --values values.yaml --kube-version 1.37.0 >numaplace.yaml
+  test: tests/chart/test_chart_render.py::test_helm_commands_in_the_documents_are_understood
 - {command: 'export PATH="$PWD/.venv/bin:$PATH"', not run: It only changes the PATH of the shell.}
 
 - command: ib_write_bw -d mlx5_1 --report_gbits
