@@ -1,5 +1,6 @@
 # Story 2 of KEP-6007: a batch job joins the busy NUMA node 1, and so leaves NUMA node 0 to a large pod.
 # The kubelet alone puts the job on NUMA node 0, and rejects the large pod.
+# numaplace steers a pod through the mock device numaplace.io/numa, which a labelled namespace adds (docs/steering.md).
 node:
   numaNodes:
     - {id: 0, cpus: "0-31", memory: 64Gi}

@@ -1,4 +1,5 @@
 # Story 3 of KEP-6007: each database replica gets a NUMA node of its own. The kubelet alone puts all on NUMA node 0.
+# numaplace steers a pod through the mock device numaplace.io/numa, which a labelled namespace adds (docs/steering.md).
 node:
   numaNodes:
     - {id: 0, cpus: "0-31", memory: 64Gi}

@@ -1,5 +1,6 @@
 # Story 4 and example 1 of KEP-6007: the pod takes the last GPU of NUMA node 1, and leaves three together on node 0.
 # Without the weight, the CPUs outvote the GPUs, and it goes to NUMA node 0.
+# numaplace steers a pod through the mock device numaplace.io/numa, which a labelled namespace adds (docs/steering.md).
 node:
   numaNodes:
     - {id: 0, cpus: "0-64", memory: 129Gi}

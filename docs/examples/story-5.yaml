@@ -1,5 +1,6 @@
 # Story 5 and example 2 of KEP-6007, with hugepages: the pod goes to NUMA node 1, which has the most free VFs.
 # If CPUs and memory count, or the hugepages do, it goes to NUMA node 0, which has the fewest.
+# numaplace steers a pod through the mock device numaplace.io/numa, which a labelled namespace adds (docs/steering.md).
 node:
   numaNodes:
     - {id: 0, cpus: "0-32", memory: 145Gi, hugepages-1Gi: 16Gi}

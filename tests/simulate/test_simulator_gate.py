@@ -15,6 +15,7 @@ from numaplace.simulate.scenario.records import Create, Enforcement
 from numaplace.simulate.simulator.comparison import Setting, with_setting
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Simulator, simulate
+from numaplace.simulate.simulator.unmarked import marker_notes
 from yaml_text import read_yaml
 
 VF, GPU, MARKER = "example.com/vf", "example.com/gpu", "numaplace.io/numa"
@@ -167,7 +168,7 @@ SPREAD, UNSTEERED = [[0b01], [0b10]], [[0b01], [0b01]]
 def test_attached_devices_are_steered_only_with_the_marker(placement, limits, expected):
     played = scenario([create(name, limits) for name in "ab"], **{"enforcement": None, **placement})
     assert masks(played) == expected
-    assert any(MARKER in note for note in played.notes) == (expected == UNSTEERED)
+    assert any(MARKER in note for note in marker_notes(played)) == (expected == UNSTEERED)
 
 
 def test_the_gate_of_a_comparison_adds_the_marker_for_attached_devices():

@@ -25,6 +25,7 @@ from numaplace.simulate.scenario.load import load_scenario
 from numaplace.simulate.scenario.manifests import parse_manifests
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 from numaplace.simulate.simulator.explain import explain
+from numaplace.simulate.simulator.unmarked import marker_notes
 from numaplace.util.errors import InputError
 
 _POD_NAME = re.compile(r"(pods?/)?[a-z0-9][-a-z0-9]*")
@@ -67,11 +68,12 @@ def main(argv: Sequence[str], console: Console) -> int:
             f"{arguments.file}"
         )
     scenario = load_scenario(arguments.file)
-    for note in scenario.notes:
+    notes = (*scenario.notes, *marker_notes(scenario))
+    for note in notes:
         console.warn(f"note: {note}")
     explanation = explain(scenario, arguments.pod)
     if arguments.output != "table":
-        console.say_result(as_document(explanation) | {"notes": scenario.notes}, arguments.output)
+        console.say_result(as_document(explanation) | {"notes": notes}, arguments.output)
     else:
         console.say(as_text(explanation, colour=console.colour))
     return 0

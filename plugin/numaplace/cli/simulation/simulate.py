@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Sequence
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -35,6 +36,7 @@ from numaplace.simulate.simulator.replay import replayed
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Run, simulate
 from numaplace.simulate.simulator.separation import compared_separation_notes, separation_notes
+from numaplace.simulate.simulator.unmarked import compared_marker_notes, marker_notes
 from numaplace.util.errors import InputError, ScenarioError
 from numaplace.util.manual import with_installed_paths
 
@@ -137,6 +139,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         console.warn(f"note: {note}")
     if arguments.compare:
         return _compare(scenario, arguments, console)
+    scenario = replace(scenario, notes=_with_notes(scenario, marker_notes(scenario), console))
     if arguments.runs:
         return _many(scenario, arguments, console)
     with closing(Progress(console, len(scenario.steps))) as progress:
@@ -242,7 +245,9 @@ def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     if scenario.running and not any(isinstance(step, Create) for step in scenario.steps):
         now, scenario = simulate(scenario).measures, replayed(scenario)
     found = _run_settings(scenario, _settings(scenario, arguments), arguments, console)
-    notes = _with_notes(scenario, compared_separation_notes(scenario, found), console)
+    # A replayed pod does not show whether it belongs to a DaemonSet, which needs no marker.
+    unmarked = compared_marker_notes(scenario, found) if now is None else ()
+    notes = _with_notes(scenario, (*unmarked, *compared_separation_notes(scenario, found)), console)
     if arguments.output != "table":
         document = comparison_document(found, seed=arguments.seed or 0, now=now)
         console.say_result({**document, "notes": notes}, arguments.output)

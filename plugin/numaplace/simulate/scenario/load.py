@@ -16,7 +16,7 @@ from numaplace.core.topology_manager.options import V1_38, PolicyName
 from numaplace.core.topology_manager.pod_overrides import for_pod
 from numaplace.simulate.scenario.kubelet import has_configuration, pod_level_gate, read_kubelet
 from numaplace.simulate.scenario.manifests import objects_of, unlisted
-from numaplace.simulate.scenario.no_effect import attached_notes, no_effect_notes
+from numaplace.simulate.scenario.no_effect import no_effect_notes
 from numaplace.simulate.scenario.node import read_machine
 from numaplace.simulate.scenario.not_applied import claim_notes, missing_resource_notes
 from numaplace.simulate.scenario.placement import read_shares, with_placement
@@ -89,7 +89,8 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
         scenario = with_placement(scenario, section)
     running = tuple(read_running(keys, machine))
     shares = tuple(read_shares(keys, machine.ids))
-    steps, step_notes = read_steps(keys, machine.devices, running=running, manifests=manifests)
+    gated = scenario.enforcement is Enforcement.GATE
+    steps, step_notes = read_steps(keys, machine.devices, running=running, manifests=manifests, gated=gated)
     keys.reject_unknown_keys()
     pods = [entry.pod for entry in (*running, *steps) if isinstance(entry, Running | Create)]
     arriving = [step.pod for step in steps if isinstance(step, Create)]
@@ -113,7 +114,6 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
         *ignored,
         *claim_notes(pods),
         *missing_resource_notes(arriving, machine),
-        *attached_notes(scenario, arriving),
         *_hugepage_notes(scenario),
     )
     # These notes say that a resource forms no GPU-NIC pairs, because its ``kind`` is unknown. They do not

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import unicodedata
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from itertools import chain
@@ -26,9 +26,10 @@ from numaplace.config.yamlfile.document import (
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kubernetes_fields import POD_SPEC
 from numaplace.config.yamlfile.readers import did_you_mean
-from numaplace.core.model.names import PodKey
+from numaplace.core.model.names import MARKER, PodKey
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.model.text import listed
+from numaplace.simulate.scenario.marker import INJECT_LABEL
 from numaplace.simulate.scenario.not_applied import (
     FOR_PODS,
     MOST_NAMED,
@@ -36,6 +37,7 @@ from numaplace.simulate.scenario.not_applied import (
     advice_for,
     changes_on_creation,
     claim_notes,
+    ignored_label_notes,
 )
 from numaplace.simulate.scenario.pods import NAME, read_annotations, read_spec
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
@@ -122,12 +124,14 @@ class Workload:
 class Manifests:
     """The workloads of a file, in its order. ``notes`` name the objects and fields that are not applied.
 
-    ``claim_templates`` are the file's ResourceClaimTemplates as written, if they were requested.
+    ``claim_templates`` are the file's ResourceClaimTemplates as written, if they were requested. ``labelled``
+    has the source location of each Namespace that gives its pods the marker, by name.
     """
 
     workloads: tuple[Workload, ...]
     notes: tuple[str, ...] = ()
     claim_templates: tuple[Section, ...] = ()
+    labelled: Mapping[str, str] = field(default_factory=dict)
 
 
 def parse_manifests(
@@ -154,10 +158,12 @@ def parse_manifests(
         problems.extend((f"{source}: has no pod: {_EXPECTED}", *manifests.notes))
     if problems:
         raise ManifestError(problems)
+    why = f"add {MARKER}: 1 to the containers' limits, or {FOR_PODS}"
+    notes = [*manifests.notes, *ignored_label_notes(manifests.labelled, why)]
     if for_scheduler:
-        return manifests
+        return replace(manifests, notes=tuple(notes))
     workloads = manifests.workloads
-    notes = [*manifests.notes, *claim_notes(workload.pod for workload in workloads)]
+    notes += claim_notes(workload.pod for workload in workloads)
     if selecting := [workload.pod.name for workload in workloads if workload.selects and not workload.node]:
         notes.append(f"ignoring the nodeSelector and node affinity of {listed(selecting, most=MOST_NAMED)}")
     return replace(manifests, notes=tuple(notes))
@@ -212,6 +218,7 @@ def read_manifests(
     workloads: list[Workload] = []
     notes: list[str] = []
     podless: dict[str, list[Keys]] = {}
+    labelled: dict[str, str] = {}
     for kind, keys in found:
         name = text_at(keys.section, "metadata", "name")
         own_namespace = text_at(keys.section, "metadata", "namespace") or namespace
@@ -219,6 +226,8 @@ def read_manifests(
             continue
         if len(found) > 1 and _has_ended(keys.section):
             notes.append(f"{keys.where}: ignoring {kind} {name}: it has terminated")
+        elif kind == "Namespace" and at(keys.section, "metadata", "labels", INJECT_LABEL) is not None:
+            labelled |= _read_labelled(keys, notes=notes)
         elif _is_built_in(kind, keys.section):
             workloads += filter(None, [_read_workload(kind, keys, namespace=namespace, notes=notes)])
         elif _is_misspelt(kind, keys.section):
@@ -240,7 +249,7 @@ def read_manifests(
         elif kind not in WITHOUT_EFFECT or any(map(_has_more, same)):
             named = f"{kind} {listed(filter(None, names), most=MOST_NAMED)}".rstrip()
             notes.append(f"{same[0].where}: ignoring {named}: {advice}")
-    return Manifests(tuple(workloads), tuple(notes), claim_templates)
+    return Manifests(tuple(workloads), tuple(notes), claim_templates, labelled)
 
 
 def read_pod_manifest(keys: Keys) -> Pod | None:
@@ -292,6 +301,16 @@ def _has_more(keys: Keys) -> bool:
     data = at(keys.section, "data")
     texts = (text_at(data, name) for name in (data.entries if isinstance(data, Section) else ()))
     return any("KubeletConfiguration" in text for text in texts) or bool(at(keys.section, "spec", "template"))
+
+
+def _read_labelled(keys: Keys, *, notes: list[str]) -> dict[str, str]:
+    """Return the Namespace's name and source location, if its label has the value that the chart selects."""
+    _, name = _key_of(keys, "")
+    value = text_at(keys.section, "metadata", "labels", INJECT_LABEL)
+    if value == "true":
+        return {name: keys.where}
+    notes.append(f'{keys.where}: Namespace {name} adds no marker: {INJECT_LABEL} is "{value}", not "true"')
+    return {}
 
 
 def _read_workload(kind: str, keys: Keys, *, namespace: str, notes: list[str]) -> Workload | None:
@@ -368,13 +387,17 @@ def _read_template(
         notes.append(f"{keys.where}: {kind} {key[1]}: {changes}; {FOR_PODS}")
     required = at(spec.section, "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     selects = at(spec.section, "nodeSelector") or required
+    node = text_at(spec.section, "nodeName")
+    # A stored pod has a nodeName once it is bound, so only its owner shows whether a scheduler has placed it.
+    kinds = {kind, *(owner for owner, _, _ in _owners(keys.section, key[0]))}
+    belongs_to_node = bool(kinds & {"DaemonSet", "Node"} or (node and not (stored and kind == "Pod")))
     return Workload(
         kind,
-        replace(pod, uid=PodUid(uid or f"{kind}/{key[0]}/{key[1]}")),
+        replace(pod, uid=PodUid(uid or f"{kind}/{key[0]}/{key[1]}"), belongs_to_node=belongs_to_node),
         keys,
         template.keys.section,
         replicas=template.replicas,
-        node=text_at(spec.section, "nodeName"),
+        node=node,
         selects=isinstance(selects, Section) and bool(selects.entries),
     )
 

@@ -1,19 +1,12 @@
-"""Notes about settings that have no effect on the node that a scenario describes.
-
-The *marker* is a mock device that a pod without real devices requests, so that steering can influence its
-NUMA node (``core.steering``). The marker works only with the *gate*, an admission webhook that tells
-numaplace about each pod before the pod is bound.
-"""
+"""Notes about settings that have no effect on the node that a scenario describes."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.cpu import options as cpu
-from numaplace.core.model.names import CPU, MARKER, Strategy
-from numaplace.core.model.pod import Pod
-from numaplace.core.model.text import listed
+from numaplace.core.model.names import CPU, Strategy
 from numaplace.core.topology_manager.options import (
     NUMA_SCORE_WEIGHTS,
     PREFER_CLOSEST,
@@ -21,7 +14,6 @@ from numaplace.core.topology_manager.options import (
     PolicyOptions,
 )
 from numaplace.core.topology_manager.weights import Weights
-from numaplace.simulate.scenario.not_applied import MOST_NAMED
 from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario
 from numaplace.util.errors import OptionError
 
@@ -36,34 +28,6 @@ def no_effect_notes(scenario: Scenario) -> Iterator[str]:
         yield f"{place}kubelet.{key}: {what} has no effect: {why}"
     for key, what, why in _of_placement(scenario):
         yield f"placement.{key}: {what} has no effect: {why}"
-
-
-def attached_notes(scenario: Scenario, pods: Sequence[Pod]) -> Iterator[str]:
-    """Yield a note about the arriving pods that cannot be steered.
-
-    Steering works by changing the topology that is published for devices. If numaplace is only *attached* to
-    a vendor's plugin, numaplace chooses the devices, but the plugin publishes their topology. So a pod that
-    requests only such devices cannot be steered, unless it also requests the marker.
-    """
-    gated = scenario.enforcement is Enforcement.GATE
-    if scenario.kubelet.policy is PolicyName.NONE or not (
-        gated or scenario.enforcement is Enforcement.STEERING
-    ):
-        return
-    steerable = scenario.machine.devices.keys() - scenario.attached | ({MARKER} if gated else set())
-
-    def is_unsteered(pod: Pod) -> bool:
-        whole = scenario.kubelet.scope is Scope.POD
-        units = [pod.effective_limits] if whole else [one.limits for one in pod.containers]
-        requested = ({name for name, amount in limits.items() if amount} for limits in units)
-        return any(names & scenario.attached and not names & steerable for names in requested)
-
-    if unsteered := [pod.name for pod in pods if is_unsteered(pod)]:
-        yield (
-            f"not steering {listed(unsteered, most=MOST_NAMED)}: containers with attached devices need "
-            f"{'' if gated else 'the gate and '}{MARKER}: 1 in their limits; "
-            "for redirected plugins, set placement.attached: []"
-        )
 
 
 def _of_kubelet(scenario: Scenario) -> Iterator[tuple[str, str, str]]:

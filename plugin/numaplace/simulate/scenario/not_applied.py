@@ -6,7 +6,7 @@ known to have no effect. The note says which object to supply instead.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from numaplace.adapters.kubelet.config.within import CONFIGZ
 from numaplace.config.yamlfile.document import Node, Section, at, is_null, text_at
@@ -15,6 +15,7 @@ from numaplace.config.yamlfile.readers import did_you_mean
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.text import listed
+from numaplace.simulate.scenario.marker import INJECT_LABEL
 from numaplace.simulate.scenario.records import Machine
 
 MOST_NAMED = 5
@@ -26,7 +27,7 @@ WITHOUT_EFFECT = names("""
     Namespace NetworkPolicy PersistentVolume PersistentVolumeClaim PodDisruptionBudget PodMonitor Role
     RoleBinding Secret Service ServiceAccount ServiceMonitor StorageClass
 """)
-"""These kinds change neither a pod's resources nor a kubelet's settings."""
+"""These kinds change neither a pod's resources nor a kubelet's settings, except through ``INJECT_LABEL``."""
 
 _NETWORKS = ("k8s.v1.cni.cncf.io/networks", "v1.multus-cni.io/default-network")
 _OFF = ("false", "disabled")
@@ -57,6 +58,12 @@ def changes_on_creation(template: Node) -> Iterator[str]:
                 yield f"any devices that a webhook injects for {key} are not added"
             elif key.endswith("inject") and text_at(section, key).lower() not in _OFF:
                 yield f"any containers that a webhook injects for {key} are not added"
+
+
+def ignored_label_notes(labelled: Mapping[str, str], why: str) -> Iterator[str]:
+    """Yield a note for each Namespace that would add the marker. ``labelled`` is as in ``Manifests``."""
+    for name, where in labelled.items():
+        yield f"{where}: ignoring the label {INJECT_LABEL} of Namespace {name}: {why}"
 
 
 def claim_notes(pods: Iterable[Pod]) -> Iterator[str]:

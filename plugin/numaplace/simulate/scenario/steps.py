@@ -16,6 +16,8 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import PodKey, ResourceName
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.simulate.scenario.manifests import Workload, is_manifest, read_manifests
+from numaplace.simulate.scenario.marker import with_marker
+from numaplace.simulate.scenario.not_applied import ignored_label_notes
 from numaplace.simulate.scenario.pods import NAME, read_short_pod
 from numaplace.simulate.scenario.records import (
     DEFAULT_NAMESPACE,
@@ -44,12 +46,15 @@ _POD: Kind[tuple[str, str]] = Kind("a pod's name, or namespace/name", _parse_pod
 
 
 def read_steps(
-    keys: Keys, devices: Devices, *, running: Sequence[Running], manifests: Iterable[Keys] = ()
+    keys: Keys, devices: Devices, *, running: Sequence[Running], manifests: Iterable[Keys], gated: bool
 ) -> tuple[tuple[Step, ...], tuple[str, ...]]:
     """Return the steps, and notes about objects that create no pod.
 
     A step is appended for each pod of ``manifests``. A pod must exist when it is deleted, and must not exist
     when it is created. The ``running`` pods exist from the start.
+
+    If the scenario is ``gated``, a labelled Namespace gives the marker to its pods. Its position in the file
+    does not matter, because a namespace is usually labelled long before its pods arrive.
     """
     history = _History(devices, running)
     if isinstance(keys.section.entries.get("steps"), Section):
@@ -58,7 +63,14 @@ def read_steps(
         for step in keys.mappings("steps"):
             history.read(step)
     history.create(tuple(manifests), need_pods=False)
-    return tuple(history.steps), tuple(history.notes)
+    if not gated:
+        why = "the marker needs the gate, which a goal uses if topologyManagerPolicy is not none"
+        return tuple(history.steps), (*history.notes, *ignored_label_notes(history.labelled, why))
+    steps = (
+        with_marker(step) if isinstance(step, Create) and step.pod.namespace in history.labelled else step
+        for step in history.steps
+    )
+    return tuple(steps), tuple(history.notes)
 
 
 class _History:
@@ -67,6 +79,7 @@ class _History:
     def __init__(self, devices: Devices, running: Sequence[Running]) -> None:
         self.steps: list[Step] = []
         self.notes: list[str] = []
+        self.labelled: dict[str, str] = {}
         self._ids = {name: frozenset(device.id for device in found) for name, found in devices.items()}
         self._created: dict[PodKey, str] = {entry.pod.key: "the start" for entry in running}
         self._pods = 0
@@ -98,6 +111,7 @@ class _History:
     def create(self, objects: Sequence[Keys], *, need_pods: bool = True) -> None:
         manifests = read_manifests(objects, need_pods=need_pods)
         self.notes += manifests.notes
+        self.labelled |= manifests.labelled
         owned: dict[PodKey, list[PodKey]] = {}
         for workload in _oldest_first(manifests.workloads):
             keys = workload.keys

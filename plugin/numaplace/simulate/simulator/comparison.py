@@ -15,20 +15,18 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from numaplace.core.model.names import CPU, GOALS, MARKER, Strategy, is_memory
-from numaplace.core.model.pod import Container
+from numaplace.core.model.names import CPU, GOALS, Strategy, is_memory
 from numaplace.core.placement.settings import PlacementSettings
-from numaplace.core.scheduling.marker import needs_marker
 from numaplace.core.state.measures import Measures, combined
 from numaplace.core.steering.decision import NOTHING_TO_DO, Reason
 from numaplace.core.topology_manager.options import PolicyName
+from numaplace.simulate.scenario.marker import with_marker
 from numaplace.simulate.scenario.records import (
     Create,
     Enforcement,
     Scenario,
     ScenarioKubelet,
     Share,
-    Step,
 )
 from numaplace.simulate.simulator.chance import Spread, spreads
 from numaplace.simulate.simulator.results import Created
@@ -223,7 +221,7 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     if setting.always:
         placement = replace(placement, always=True)
     if setting.enforcement is Enforcement.GATE:
-        scenario = replace(scenario, steps=tuple(map(_with_marker, scenario.steps)))
+        scenario = replace(scenario, steps=tuple(map(with_marker, scenario.steps)))
         if gains_goal and scenario.enforcement is Enforcement.OFF and not scenario.attached:
             # As in the chart, a goal makes numaplace attach to the vendor plugin of each resource that
             # numaplace does not serve itself (``core.attaching``).
@@ -246,24 +244,6 @@ def with_setting(scenario: Scenario, setting: Setting) -> Scenario:
     return replace(
         scenario, kubelet=kubelet, placement=placement, enforcement=setting.enforcement, allocated=shares
     )
-
-
-def _with_marker(step: Step) -> Step:
-    """Return the step with the marker added to each container that needs it.
-
-    On a cluster, the marker is added to new pods in namespaces with the label ``numaplace.io/inject-marker``.
-    """
-    if not isinstance(step, Create):
-        return step
-    pod = step.pod
-
-    def marked(one: Container) -> Container:
-        if not needs_marker(pod, one, ignored=()):
-            return one
-        return replace(one, requests={**one.requests, MARKER: 1}, limits={**one.limits, MARKER: 1})
-
-    containers, init_containers = tuple(map(marked, pod.containers)), tuple(map(marked, pod.init_containers))
-    return Create(replace(pod, containers=containers, init_containers=init_containers))
 
 
 def _with_policies_of(kubelet: ScenarioKubelet, placement: PlacementSettings) -> PlacementSettings:

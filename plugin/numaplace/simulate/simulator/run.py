@@ -108,10 +108,10 @@ class Simulator:
             answer=self._answer,
             allocated=self._allocated,
         )
-        self._steering: Publisher | None = None
+        self.steering: Publisher | None = None
         if scenario.enforcement in (Enforcement.STEERING, Enforcement.GATE):
             steering = Turns if scenario.enforcement is Enforcement.GATE else Steering
-            self._steering = steering(self.node, managers, scenario)
+            self.steering = steering(self.node, managers, scenario)
         self.managers = managers
         self._pods: dict[PodKey, Pod] = {}
         for running in scenario.running:
@@ -136,8 +136,8 @@ class Simulator:
     def _create(self, pod: Pod, number: int) -> Created:
         if self._plugin is not None:
             self._plugin.begin(number)
-        if self._steering is not None:
-            self._steering.begin(pod)
+        if self.steering is not None:
+            self.steering.begin(pod)
         planned = self._plan(pod)
         outcome = self.node.kubelet.admit(pod)
         if planned is not None:
@@ -159,14 +159,14 @@ class Simulator:
             message=outcome.message,
             containers=containers,
             decisions=outcome.decisions,
-            steering=() if self._steering is None else self._steering.steered,
+            steering=() if self.steering is None else self.steering.steered,
         )
 
     def _runs(self, pod: Pod) -> None:
         """Record a running pod, once all its resources are allocated."""
         self._pods[pod.key] = pod
-        if self._steering is not None:
-            self._steering.admitted(pod)
+        if self.steering is not None:
+            self.steering.admitted(pod)
 
     def _delete(self, key: PodKey, number: int) -> Deleted:
         pod = self._pods.pop(key, None)
@@ -193,8 +193,8 @@ class Simulator:
         assert self._policy_merge is not None  # noqa: S101 - not called under policy none
         if self._observe is not None:
             self._observe(self.node.use())
-        if self._steering is not None:
-            self._steering.deciding(hints)
+        if self.steering is not None:
+            self.steering.deciding(hints)
         return self._policy_merge(with_marker(hints, self.node.withheld, self.node.topology))
 
     def _answer(self, call: PreferredCall, pod: Pod, container: Container) -> Sequence[DeviceId] | None:
@@ -203,8 +203,8 @@ class Simulator:
         return self._plugin.answer(self.node, call, pod=pod, container=container)
 
     def _allocated(self, pod: Pod, container: Container) -> None:
-        if self._steering is not None:
-            self._steering.allocated(pod, container)
+        if self.steering is not None:
+            self.steering.allocated(pod, container)
 
     def _containers(self, pod: Pod, outcome: Outcome, planned: PodPlan | None) -> Iterator[ContainerResult]:
         """Yield the results of all containers; for a rejected pod, only of those up to the failure."""

@@ -42,6 +42,7 @@ from numaplace.core.steering.known_state import known_state
 from numaplace.core.steering.preconditions import node_refusal
 from numaplace.core.steering.text import unsteerable_clause
 from numaplace.core.steering.turn import Turn, grants_of, plan_turn
+from numaplace.core.steering.unmarked import MarkerNeeds
 from numaplace.core.topology_manager.merge import ProvidersHints
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.simulate.scenario.records import Scenario
@@ -124,6 +125,10 @@ class Publisher(ABC):
             last.container, hints, topology=self._node.topology, policy=self._policy, options=options
         )
         self.steered = (*earlier, replace(last, ranking=ranking))
+
+    def marker_needs(self) -> MarkerNeeds | None:
+        """Return the rule that says which pods need the marker; ``None`` if steering is off."""
+        return None if self._off else MarkerNeeds(self._known, self._node.view().snapshot, self._settings)
 
     def _prepare(self, pod: Pod, container: Container | None) -> None:
         self._next = (pod, container)
