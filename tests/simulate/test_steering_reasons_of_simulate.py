@@ -128,6 +128,21 @@ def test_explain_leaves_out_the_sets_that_cannot_win(run, policy):
     assert len(decision["masks"]) == 7
 
 
+def test_a_set_without_a_requested_resource_has_no_score(run):
+    containers = [ONE_VF | {"cpu": 2, "memory": "1Gi"}]
+    document = with_vfs_in_use((4, 2, 1), containers, topologyManagerPolicy="restricted")
+    assert rows(run("explain", document))["0"] == ("-", f"impossible: {VF}")
+
+
+@pytest.mark.parametrize("amounts", [{VF: 4}, {VF: 1, "cpu": "40500m"}], ids=["no NUMA node", "no node"])
+def test_steering_is_not_blamed_for_a_pod_that_fits_nowhere(run, amounts):
+    document = with_vfs_in_use((3, 1), [{"name": "main", **amounts}], placement=WITHOUT_GATE)
+    text = " ".join(run("explain", document).split())
+    assert "Pod p0: rejected" in text
+    assert "the kubelet rejects" not in text
+    assert "without steering it would be admitted" not in text
+
+
 def test_explain_shows_the_wide_candidates_of_a_wide_request(run):
     containers, placement = [{"name": "main", VF: 5}], {"goal": "spread", "attached": []}
     document = with_vfs_in_use((2, 1, 0), containers, placement=placement, topologyManagerPolicy="restricted")

@@ -87,7 +87,7 @@ def _mask_table(decision: DecisionView, policy: PolicyName, *, actual: DecisionV
     masks = [one for one in decision.masks if width(one.mask) == 1 or not is_single]
     shown = _shown(masks, has_preferred=decision.hint.preferred)
     for mask in shown:
-        score = str(mask.merged.score or NOTHING) if mask.merged is not None else NOTHING
+        score = str(mask.merged.score or NOTHING) if mask.merged and _competes(mask, decision) else NOTHING
         cells = [_cell(mask, resource, scored=scored) for resource in resources]
         outcome = _outcome(mask, policy, decision=decision, actual=actual)
         rows.append([numa(mask.mask), *cells, *([score] if scored else []), outcome])
@@ -114,6 +114,15 @@ def _shown(masks: list[MaskView], *, has_preferred: bool) -> list[MaskView]:
     return shown if chosen is None or chosen in shown else [*shown, chosen]
 
 
+def _competes(mask: MaskView, decision: DecisionView) -> bool:
+    """Return false for a set that lacks a resource, beside a preferred winner.
+
+    The Topology Manager intersects hints. So NUMA node 0 is a candidate even without a free GPU, if the GPUs
+    have a hint for NUMA nodes 0-1. Such a candidate is never preferred, and its score would mislead.
+    """
+    return not (mask.vetoes and decision.hint.preferred)
+
+
 def _cell(mask: MaskView, resource: ResourceName, *, scored: bool) -> str:
     hint = mask.hints.get(resource)
     if hint is not None:
@@ -130,7 +139,7 @@ def _outcome(mask: MaskView, policy: PolicyName, *, decision: DecisionView, actu
         return "best, but rejected"
     if mask.chosen:
         return "chosen" if _same_result(decision, actual) else "best, but not taken"
-    if mask.lost_by is not None:
+    if mask.lost_by is not None and _competes(mask, decision):
         is_taken = actual.admitted and actual.hint.mask == mask.mask
         return f"loses: {_LOSES[mask.lost_by]}{', but is taken' if is_taken else ''}"
     if mask.vetoes:
@@ -174,12 +183,15 @@ def _deciding_rules(decision: DecisionView) -> str:
 
 
 def _steering(actual: DecisionView) -> str:
-    """Return how numaplace has led the kubelet to its decision, or why it has not; "" without steering."""
-    steered, mask = actual.steered, actual.hint.mask
-    if steered is None:
+    """Return how numaplace has led the kubelet to its decision, or why it has not.
+
+    The result is empty without steering, and if the strategy has no NUMA nodes to steer to.
+    """
+    steered, wanted, mask = actual.steered, actual.by_strategy, actual.hint.mask
+    if steered is None or wanted is None or not wanted.admitted or wanted.hint.mask is None:
         return ""
-    takes = "any NUMA node" if mask is None else f"NUMA {numa(mask)}"
-    result = f"takes {takes}" if actual.admitted else "rejects the pod"
+    where = "any NUMA node" if mask is None else f"NUMA {numa(mask)}"
+    result = f"takes {where}" if actual.admitted else "rejects the pod"
     withheld = [
         f"NUMA {numa(nodes)} from the hints of {resource}"
         for resource, nodes in steered.decision.withheld.items()
@@ -189,6 +201,4 @@ def _steering(actual: DecisionView) -> str:
         return f"Steering: numaplace withholds {' and '.join(withheld)}; the kubelet {result}."
     if why := why_not_steered(steered, mask):
         return filled(f"Not steered, so the kubelet {result}: {why}.")
-    return (
-        f"No steering needed: the kubelet alone {result}." if actual.by_strategy and actual.admitted else ""
-    )
+    return f"No steering needed: the kubelet alone {result}."

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from numaplace.cli.output.table import NOTHING, YELLOW, amount, paint, render_table, sizes, table_with_details
 from numaplace.cli.simulation.steering_reasons import steered_reason, unsteered_reason
+from numaplace.core.managers.admission import is_manager_rejection
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import CPU, ResourceName
 from numaplace.core.model.ranges import ranges
@@ -92,7 +93,8 @@ def _created(step: Created, *, colour: bool) -> Iterator[Row]:
 
 def _refused_by_steering(step: Created) -> str:
     """Return a note if the kubelet would have admitted the rejected container without steering."""
-    stock = step.steering[-1].stock if step.steering else None
+    is_topological = step.steering and is_manager_rejection(step.reason, step.message)
+    stock = step.steering[-1].stock if is_topological else None
     return "; without steering it would be admitted" if stock is not None and stock.admitted else ""
 
 
