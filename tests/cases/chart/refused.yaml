@@ -2,7 +2,7 @@
 # `daemon: true`: the daemon refuses this configuration as well.
 - id: no image
   values: {image: {repository: ""}}
-  says: ["image.repository: is not set", "docs/install.md"]
+  says: ["image.repository: is not set", "README.md"]
 - id: a tag in the repository
   values: {image: {repository: "registry.example.com:5000/numaplace:1.2.3"}}
   says: ["image.repository: is registry.example.com:5000/numaplace:1.2.3", "image.tag"]
