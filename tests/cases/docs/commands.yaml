@@ -8,8 +8,8 @@
 
 - {command: make demo, target: test}
 - {command: make test, target: test}
-- {command: make e2e-kind, target: e2e-kind}
-- {command: make e2e-guest, target: e2e-guest}
+- command: helm template numaplace charts/numaplace --namespace numaplace --values values.yaml --kube-version 1.37.0 >numaplace.yaml
+  test: tests/chart/test_chart_render.py::test_helm_commands_in_the_documents_are_understood
 - {command: 'export PATH="$PWD/.venv/bin:$PATH"', not run: It only changes the PATH of the shell.}
 
 - command: ib_write_bw -d mlx5_1 --report_gbits
@@ -51,7 +51,7 @@
     echo '  - create: {name: new, containers: [{name: main, cpu: 8, memory: 16Gi, nvidia.com/gpu: 4}]}' >>node.yaml
   test: "tests/demo/emulator/test_emulator_scenario.py"
 - {command: numaplace simulate node.yaml, test: "tests/demo/emulator/test_emulator_scenario.py"}
-- command: numaplace explain docs/examples/scenario.yaml --pod infer
+- command: numaplace explain docs/examples/story-4.yaml
   run: {exit: 0, prints: "Pod infer: admitted"}
 - command: numaplace explain docs/examples/scenario-variables.yaml
   run: {exit: 0, prints: "Variables of container main:"}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Sequence
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,7 +16,7 @@ from numaplace.cli.node.inspection import add_node_options
 from numaplace.cli.output.progress import Progress
 from numaplace.cli.output.table import filled
 from numaplace.cli.simulation.comparison import comparison_document, comparison_tables
-from numaplace.cli.simulation.gain import gain_sentences, picture, settings_of, split_note
+from numaplace.cli.simulation.gain import gain_sentences, machine_notes, picture, settings_of
 from numaplace.cli.simulation.outcome import by_chance, node_table, spread_table, steps_table, summary
 from numaplace.core.model.text import counted
 from numaplace.simulate.plugins.choice import baseline_text
@@ -35,6 +36,7 @@ from numaplace.simulate.simulator.replay import replayed
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Run, simulate
 from numaplace.simulate.simulator.separation import compared_separation_notes, separation_notes
+from numaplace.simulate.simulator.unmarked import compared_marker_notes, marker_notes
 from numaplace.util.errors import InputError, ScenarioError
 from numaplace.util.manual import with_installed_paths
 
@@ -113,6 +115,7 @@ CHANCE = (
     "Random: the kubelet offers and takes free devices in arbitrary order, here the lowest ids first.\n"
     "--runs 100 shows the frequency of each outcome."
 )
+AFTERWARDS = "The node after the last step (SCORE is the percentage allocated, at least 1):"
 
 
 def main(argv: Sequence[str], console: Console) -> int:
@@ -136,6 +139,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         console.warn(f"note: {note}")
     if arguments.compare:
         return _compare(scenario, arguments, console)
+    scenario = replace(scenario, notes=_with_notes(scenario, marker_notes(scenario), console))
     if arguments.runs:
         return _many(scenario, arguments, console)
     with closing(Progress(console, len(scenario.steps))) as progress:
@@ -153,6 +157,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             by_chance(one) for step in run.steps if isinstance(step, Created) for one in step.containers
         ):
             console.say(f"{CHANCE}\n")
+        console.say(AFTERWARDS)
     console.say(node_table(run.node, colour=console.colour))
     if run.reserved_in_use:
         console.say(f"\n{reserved_text(run.reserved_in_use)}")
@@ -240,13 +245,15 @@ def _compare(scenario: Scenario, arguments: Namespace, console: Console) -> int:
     if scenario.running and not any(isinstance(step, Create) for step in scenario.steps):
         now, scenario = simulate(scenario).measures, replayed(scenario)
     found = _run_settings(scenario, _settings(scenario, arguments), arguments, console)
-    notes = _with_notes(scenario, compared_separation_notes(scenario, found), console)
+    # A replayed pod does not show whether it belongs to a DaemonSet, which needs no marker.
+    unmarked = compared_marker_notes(scenario, found) if now is None else ()
+    notes = _with_notes(scenario, (*unmarked, *compared_separation_notes(scenario, found)), console)
     if arguments.output != "table":
         document = comparison_document(found, seed=arguments.seed or 0, now=now)
         console.say_result({**document, "notes": notes}, arguments.output)
     else:
         console.say(comparison_tables(scenario, found, now=now, colour=console.colour))
-        if note := split_note(scenario.machine, found):
+        for note in machine_notes(scenario.machine, found):
             console.say(f"\n{note}")
     return 0
 
