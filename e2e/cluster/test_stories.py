@@ -366,7 +366,7 @@ def test_pods_that_waited_during_the_drain_do_not_stop_steering(
     assert "2 nodes: 2 ok" in cluster.page("Label the namespaces", worker).run()
 
 
-def test_a_static_pod_that_the_new_scope_stops_returns_with_its_manifest(
+def test_a_static_pod_that_the_new_scope_stops_returns_with_a_changed_manifest(
     cluster: StoryCluster, worker: Worker
 ) -> None:
     gated, static = cluster.gated, shape(unique("static"), limits(4, 128), limits(8, 128))
@@ -388,9 +388,11 @@ def test_a_static_pod_that_the_new_scope_stops_returns_with_its_manifest(
                 cluster.page("Drain the node", worker).run()
             worker.kubelet.restart_with({"topologyManagerScope": KUBELET["topologyManagerScope"]})
             gated.wait(lambda: phase() == "Failed", "the kubelet to reject the static pod", detail=phase)
-            worker.static_pods.delete(static.name)
-            gated.wait(lambda: phase() is None, "the static pod to go", detail=phase)
-            worker.static_pods.create(static)
+            # An unchanged manifest would give the same UID, for which the managers keep the old allocations.
+            file = worker.static_pods.path / f"{static.name}.json"
+            manifest = json.loads(file.read_text())
+            manifest["metadata"]["annotations"] = {"example.com/restarted": "1"}
+            file.write_text(json.dumps(manifest))
             gated.wait(lambda: phase() == "Running", "the static pod to return", detail=phase)
             assert homes(worker)[name] == [0]
         finally:
