@@ -95,14 +95,25 @@ def _run(*command: object, text: str = "") -> str:
 
 
 class Worker:
-    """A node with the static CPU and memory managers, and its daemon."""
+    """A node with the static CPU and memory managers, and its daemon.
 
-    def __init__(self, where: Space, kubelet: Kubelet, daemon: Daemon, runtime: StubRuntime) -> None:
+    ``vendors`` has each resource's scripted plugin, unless the daemon serves the devices.
+    """
+
+    def __init__(
+        self,
+        where: Space,
+        kubelet: Kubelet,
+        daemon: Daemon,
+        runtime: StubRuntime,
+        vendors: Mapping[str, Process],
+    ) -> None:
         self.name = where.spec.name
         self.numa_count = where.spec.numa_nodes
         self.kubelet = kubelet
         self.daemon = daemon
         self.runtime = runtime
+        self.vendors = vendors
         self._where = where
         self._cpus_each = where.spec.cpus_each
         self._log_bytes, self._log_lines = 0, list[str]()
@@ -529,13 +540,15 @@ def _reserve_hugepages(host: Path, pages_by_kib: Mapping[int, int]) -> None:
             (pool / "nr_hugepages").write_text(f"{count}\n")
 
 
-def _start_vendors(stack: contextlib.ExitStack, where: Space, directory: Path) -> None:
-    devices = simulated_hardware(where.folder / "host").devices
+def _start_vendors(stack: contextlib.ExitStack, where: Space, directory: Path) -> dict[str, Process]:
+    devices, started = simulated_hardware(where.folder / "host").devices, {}
     for vendor, resource in (("sriov", VF), ("nvidia", NVIDIA)):
         served = {resource: devices[resource]}
-        stack.callback(
-            start_scripted(vendor, served, directory=directory, folder=where.folder / "kubelet").kill
+        started[resource] = start_scripted(
+            vendor, served, directory=directory, folder=where.folder / "kubelet"
         )
+        stack.callback(started[resource].kill)
+    return started
 
 
 def _worker(
@@ -555,8 +568,9 @@ def _worker(
     kubelet = Kubelet(where, plane=cluster.plane, runtime_socket=runtime.socket, settings=settings)
     stack.callback(kubelet.kill)
     kubelet.start()
+    vendors = {}
     if options.vendors:
-        _start_vendors(stack, where, Path(kubelet.paths["devicePluginDirectory"]))
+        vendors = _start_vendors(stack, where, Path(kubelet.paths["devicePluginDirectory"]))
         configuration = cluster.daemon_configuration()
     else:
         configuration = {
@@ -579,4 +593,4 @@ def _worker(
         daemon.env["KUBECONFIG"] = node_kubeconfig(cluster, name)
     stack.callback(daemon.kill)
     daemon.start()
-    return Worker(where, kubelet, daemon, runtime)
+    return Worker(where, kubelet, daemon, runtime, vendors)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+import signal
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -183,6 +184,7 @@ def unmarked(cluster: StoryCluster, worker: Worker) -> tuple[list[dict], str]:
     """Return doctor's findings on the marker, and the last line of its text."""
     findings = json.loads(cluster.shell(f"kubectl numaplace doctor {worker.name} -o json").out)["findings"]
     text = cluster.shell(f"kubectl numaplace doctor {worker.name}").out
+    print(text)
     return [one for one in findings if one["code"] == "pods-without-marker"], text.splitlines()[-1]
 
 
@@ -221,13 +223,15 @@ def test_doctor_names_the_same_pods_after_a_restart_and_its_advice_works(
         assert MARKER not in worker.held()["opted-out"].devices
 
         before, last_line = unmarked(cluster, worker)
-        print(*before, last_line, sep="\n")
         assert [one["detail"] for one in before] == [f"{other}/whole", "default/fraction"]
         assert ["inject-marker" in one["advice"] for one in before] == [True, False]
         assert "no problem found" not in last_line
 
         worker.daemon.terminate()
+        # Before kubelet 1.37, doctor would otherwise advise this restart after the daemon's exit.
+        worker.vendors[NVIDIA].signal(signal.SIGHUP)
         worker.daemon.start()
+        worker.daemon.wait_ready()
         cluster.wait_until_steering(worker)
         assert unmarked(cluster, worker)[0] == before
 
@@ -342,6 +346,7 @@ def test_the_check_for_openshift_finds_the_pods_that_whole_cores_stop(
         gated.wait_running(1)
         gated.clear()
     cluster.wait_until_steering(worker)
+    gated.wait(lambda: not worker.daemon.page("/steering")["gate"]["deniedPods"], "the denials to expire")
 
 
 def test_pods_that_waited_during_the_drain_do_not_stop_steering(
