@@ -410,6 +410,11 @@ def test_spread_vf_and_cpu_only_pods_under_single_numa_node(aligning: Fresh) -> 
     until(lambda: node.allocatable().get(MARKER), "the marker")
     doctor = "kubectl numaplace doctor --all-nodes"
     assert "gate-reached" in fresh.shell(FINDINGS).out
+    until(lambda: f"default/{running}" in fresh.shell(doctor).out, "doctor to name the older pod")
+    fresh.shell(f"kubectl delete pod {running}")
+    until(lambda: running not in node.held(), "its resources to be free")
+    (running,) = fresh.run(node, {"cpu": 2, VF: 1, MARKER: 1, **memory})
+    assert fresh.numa_nodes(running) == {0}
     assert re.search(HEALTHY, fresh.shell(doctor).out)
 
     (unmarked,) = fresh.run(node, {"cpu": 1, **memory})
