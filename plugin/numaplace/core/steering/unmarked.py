@@ -31,6 +31,9 @@ from numaplace.core.steering.turn import MAX_CONTAINERS, grants_of
 LEAST_MEMORY_BYTES = 1 << 30
 """A pod with less pinned memory, and with neither exclusive CPUs nor devices, is not worth a marker."""
 
+SKIPPED_NAMESPACE = "kube-system"
+"""The binding gate never announces the pods of this namespace, so a marker would not steer them."""
+
 
 class MarkerNeeds:
     """Judges the pods of one node. Of ``snapshot``, only the capacity matters."""
@@ -45,8 +48,10 @@ class MarkerNeeds:
         For example, a Guaranteed pod with 3.5 CPUs and 8 GiB needs it for ``memory``, if the kubelet's memory
         manager is static. The pod's CPUs are shared, so the kubelet does not place them.
         """
+        if pod.belongs_to_node or pod.namespace == SKIPPED_NAMESPACE:
+            return frozenset()
         # A limit of 0 is the way to opt out.
-        if pod.belongs_to_node or any(MARKER in one.limits for one in pod.in_order):
+        if any(MARKER in one.limits for one in pod.in_order):
             return frozenset()
         if grants_of(pod.in_order, self._node) or not self._could_be_steered(pod):
             return frozenset()

@@ -20,9 +20,6 @@ from numaplace.simulate.scenario.records import Create, Enforcement, Scenario
 from numaplace.simulate.simulator.comparison import Compared, settings_for, with_setting
 from numaplace.simulate.simulator.run import Simulator
 
-_SKIPPED_NAMESPACE = "kube-system"
-"""The gate never announces the pods of this namespace, so a marker would not steer them."""
-
 
 def marker_notes(scenario: Scenario) -> Iterator[str]:
     """Yield a note for each group of unmarked pods with the same remedy. Raises ``ScenarioError``."""
@@ -33,7 +30,7 @@ def marker_notes(scenario: Scenario) -> Iterator[str]:
         return
     names: defaultdict[str, list[str]] = defaultdict(list)
     for pod in (step.pod for step in scenario.steps if isinstance(step, Create)):
-        if pod.namespace != _SKIPPED_NAMESPACE and (needs := rule.of(pod)):
+        if needs := rule.of(pod):
             names[_remedy(scenario, pod, needs)].append(pod.name)
     for remedy, pods in names.items():
         named = listed(dict.fromkeys(pods), most=MOST_NAMED)

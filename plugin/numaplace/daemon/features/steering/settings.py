@@ -29,8 +29,8 @@ class Settings:
     - ``deadline_seconds`` bounds the time that steering adds to one Allocate call.
     - Steering stops while the latest PodResources List is older than ``stale_seconds``.
     - ``gate`` says whether the binding gate is in use. Topology is then withheld only while a pod that the
-      gate has announced is being admitted. ``skipped_namespaces`` are those that the chart always excludes
-      from the gate's webhook: ``kube-system``, and the gate's own.
+      gate has announced is being admitted. ``gate_namespace`` is the gate's own namespace, which the chart
+      excludes from the webhook.
     - If ``live_list`` is false, steering requests no List during Allocate, and withholds no topology.
     """
 
@@ -42,7 +42,7 @@ class Settings:
     stale_seconds: float = LEAST_STALE_SECONDS
     gate: bool = False
     live_list: bool = True
-    skipped_namespaces: tuple[str, ...] = ()
+    gate_namespace: str = ""
 
     def only_add_plugins_to(self, before: Settings) -> bool:
         """Return whether the only change since ``before`` is that vendor plugins have added resources."""
@@ -62,5 +62,5 @@ class Settings:
             stale_seconds=max(LEAST_STALE_SECONDS, STALE_POLLS * config.poll_interval_seconds),
             gate=bool(config.gate.service_account),
             live_list=config.kubelet.live_list,
-            skipped_namespaces=("kube-system", config.gate.service_account.rpartition("/")[0]),
+            gate_namespace=config.gate.service_account.rpartition("/")[0],
         )

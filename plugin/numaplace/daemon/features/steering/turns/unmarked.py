@@ -29,7 +29,7 @@ class Unmarked:
 
     def needs_of(self, pod: Pod) -> frozenset[ResourceName]:
         """Return the resources for which the pod needs the marker; empty if the gate skips the pod."""
-        if pod.namespace in self._controller.settings.skipped_namespaces:
+        if pod.namespace == self._controller.settings.gate_namespace:
             return frozenset()
         return self._needs.of(pod)
 
