@@ -8,9 +8,6 @@ node:
     - {resource: nvidia.com/gpu, numa: 1, count: 4}
 kubelet:
   reservedSystemCPUs: "0,65"
-  reservedMemory:
-    - {numaNode: 0, limits: {memory: 1Gi}}
-    - {numaNode: 1, limits: {memory: 1Gi}}
 placement:
   strategy: most-allocated
   weights: "nvidia.com/gpu=10"

@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 from numaplace.config.yamlfile.names import parse_cpu_list
+from numaplace.core.model.quantity import parse_quantity
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.scenario.records import Scenario
 from yaml_text import read_yaml
@@ -54,7 +55,17 @@ def pinned(document: Document) -> Document:
         },
     }
     left = {name: value for name, value in kubelet.items() if name not in theirs}
-    return {**document, "kubelet": left, "placement": placement}
+    node = {**document["node"]}
+    if placement["nri"]["memory"]:
+        reserved = {one["numaNode"]: one["limits"]["memory"] for one in left.pop("reservedMemory")}
+        node["numaNodes"] = [_leaving_as_much(one, reserved.get(one["id"], 0)) for one in node["numaNodes"]]
+    return {**document, "node": node, "kubelet": left, "placement": placement}
+
+
+def _leaving_as_much(numa_node: Document, reserved: str | int) -> Document:
+    """Return the NUMA node with so much memory that numaplace's 95 % equal the kubelet's allocatable."""
+    allocatable = int(parse_quantity(str(numa_node["memory"])) - parse_quantity(str(reserved)))
+    return {**numa_node, "memory": allocatable * 20 // 19}
 
 
 def stated(step: Document, expected: Document, *, node: Document) -> Document:

@@ -16,6 +16,7 @@ from numaplace.simulate.simulator.run import simulate
 from numaplace.util.errors import ScenarioError
 from scenario_cases import parse, pinned, stated, variants
 
+GPU, VF = "nvidia.com/gpu", "intel.com/sriov_vf"
 REFUSED = {"refused": "UnexpectedAdmissionError"}
 
 
@@ -51,25 +52,49 @@ def test_best_effort_refuses_no_pod_that_the_kubelet_alone_admits(document):
         assert ours.get("admitted") == theirs.get("admitted")
 
 
+def compared(container, has_groups):
+    """Memory groups remove some of the kubelet's candidates that are not preferred."""
+    found = {key: container[key] for key in ("affinity", "preferred", "cpus", "memory")}
+    if has_groups:
+        return found, [one for one in container["candidates"] if one["preferred"]]
+    return found, container["candidates"], container["decidedBy"]
+
+
+def with_init_container(document):
+    """Return the pods with an init container that exits. Only numaplace frees its CPUs then."""
+    pods = (step["create"] for step in document["steps"] if "create" in step)
+    return {
+        pod["name"] for pod in pods for init in pod.get("initContainers", ()) if "restartPolicy" not in init
+    }
+
+
+@pytest.mark.parametrize("has_groups", [True, False], ids=["memory", "no memory manager"])
 @settings(max_examples=examples(60))
 @given(scenarios())
-def test_without_closeness_cpus_and_memory_are_those_of_a_kubelet_with_the_kep(document):
-    """Until that kubelet refuses a pod: numaplace lets it run without what it cannot have for itself."""
+def test_without_closeness_cpus_and_memory_are_those_of_a_kubelet_with_the_kep(has_groups, document):
+    """Until that kubelet refuses a pod, or its memory groups matter: numaplace has neither."""
     document["kubelet"]["topologyManagerPolicy"] = "best-effort"
     document["placement"] |= {"enforcement": "kubelet", "closeness": "off"}
     # Of a NUMA node without one, numaplace keeps a CPU for all.
     first = [one["cpus"].partition("-")[0] for one in document["node"]["numaNodes"]]
     document["kubelet"]["reservedSystemCPUs"] = ",".join(first)
+    if not has_groups:
+        del document["kubelet"]["memoryManagerPolicy"], document["kubelet"]["reservedMemory"]
     for ours, theirs in zip(played(pinned(document)), played(document), strict=True):
         if "delete" in ours:
             continue
         if not theirs["admitted"]:
             break
+        if any(one["devices"] and not one["preferred"] for one in theirs["containers"]):
+            break  # numaplace plans again with the devices that the pod got
         for mine, other in zip(ours["containers"], theirs["containers"], strict=True):
-            for key in ("affinity", "preferred", "cpus", "memory", "decidedBy", "candidates"):
-                assert mine[key] == other[key], (ours["pod"], mine["name"], key)
+            if has_groups and not (other["preferred"] and len(other["affinity"]) == 1):
+                return
+            assert compared(mine, has_groups) == compared(other, has_groups), (ours["pod"], mine["name"])
         if any(len(held["numa"]) > 1 for one in theirs["containers"] for held in one["devices"].values()):
             break  # of several NUMA nodes each side takes devices in its own order
+        if ours["pod"] in with_init_container(document):
+            break
 
 
 @settings(max_examples=examples(60))
@@ -84,6 +109,8 @@ def test_nothing_is_given_twice_and_the_same_scenario_gives_the_same_outcome(doc
             living.pop(step["delete"])
         else:
             living[step["pod"]] = step
+            if step["admitted"] and step["pod"] in with_init_container(document):
+                step["containers"][0]["cpus"] = ""
         assert_disjoint([one for one in living.values() if one["admitted"]])
 
 
@@ -110,6 +137,37 @@ def test_a_container_that_cannot_have_cpus_alone_runs_with_the_others():
     (first, second, third) = played(scenario(*[container(cpu=3)] * 3))
     assert [one["containers"][0]["cpus"] for one in (first, second, third)] == ["1-3", "5-7", ""]
     assert "3 CPUs are needed" in third["containers"][0]["lacking"][0]
+
+
+RECIPE = {"goal": "spread", "scope": "pod", "nri": {"mode": "exclusive", "memory": True}}
+SERVER = {
+    "numaNodes": [{"id": n, "cpus": f"{32 * n}-{32 * n + 31}", "memory": "64Gi"} for n in (0, 1)],
+    "devices": [{"resource": name, "numa": n, "count": 4} for name in (GPU, VF) for n in (0, 1)],
+}
+
+
+def memory_nodes(*pods, kubelet=None, **placement):
+    """Return the NUMA nodes of each container's memory in the last pod. A pod is a list of containers."""
+    steps = [{"create": {"name": f"p{n}", "containers": pod}} for n, pod in enumerate(pods)]
+    document = {"node": SERVER, "kubelet": kubelet or {}, "placement": RECIPE | placement, "steps": steps}
+    return [block["numa"] for one in played(document)[-1]["containers"] for block in one["memory"]]
+
+
+@pytest.mark.parametrize("kubelet", [{}, {"reservedMemory": [{"numaNode": 0, "limits": {"memory": "9Gi"}}]}])
+@pytest.mark.parametrize(("memory", "numa"), [("60Gi", [0]), ("61Gi", [0, 1])])
+def test_as_in_the_daemon_95_percent_of_a_numa_nodes_memory_can_be_bound(memory, numa, kubelet):
+    assert memory_nodes([container(cpu=2, memory=memory)], kubelet=kubelet) == [numa]
+
+
+@pytest.mark.parametrize(("goal", "numa"), [("spread", [1]), ("pack", [0])])
+@pytest.mark.parametrize("order", [(VF, GPU), (GPU, VF)])
+def test_a_vf_and_a_gpu_in_different_containers_follow_the_scores_of_the_cpus(order, goal, numa):
+    """By their own scores, the devices would go to the other NUMA node."""
+    busy = [container(cpu=24, memory="30Gi")]
+    # It is too large for the rest of NUMA node 0.
+    with_devices = [container(cpu="100m", memory="31Gi", **{GPU: 1, VF: 1})]
+    pod = [container(name=f"c{n}", cpu=2, **{resource: 1}) for n, resource in enumerate(order)]
+    assert memory_nodes(busy, with_devices, pod, goal=goal, weights="cpu=10") == [numa] * 2
 
 
 def test_a_strict_policy_refuses_pods_with_devices_only():

@@ -8,10 +8,12 @@ from functools import reduce
 from operator import or_
 
 import pytest
-from allocation_node import GPU, allocator, container, gpus, pod
+from allocation_node import GI, GPU, allocator, container, gpus, pod
 from effort import part
+from numaplace.core.model.names import MEMORY
+from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.pinning.annotation import from_annotation, to_annotation
-from numaplace.core.pinning.ledger import EMPTY, Holding, shared_bits
+from numaplace.core.pinning.ledger import EMPTY, Holding, Ledger, memory_state, shared_bits
 from numaplace.core.pinning.plan import plan
 from numaplace.core.pinning.resize import resize
 from numaplace.core.pinning.restore import RunningContainer, restore
@@ -64,6 +66,14 @@ def test_a_thousand_pods_with_restarts_of_the_daemon_in_between():
             restarts += 1
             assert restore(node, running(ledger, pool=shared)).holdings == nonempty(ledger)
     assert restarts > part(50)
+
+
+def test_overlapping_blocks_of_memory_are_counted_in_full():
+    """The first block has to be on NUMA node 1, because the second needs all of 0 and 2."""
+    blocks = MemoryBlock(MEMORY, 20 * GI, (0, 1)), MemoryBlock(MEMORY, 64 * GI, (0, 2))
+    ledger = Ledger({(f"p{n}", "main"): Holding(memory=(block,)) for n, block in enumerate(blocks)})
+    nodes = memory_state(allocator(3), ledger).machine.nodes
+    assert [node.table(MEMORY).free // GI for node in nodes.values()] == [0, 12, 0]
 
 
 def test_a_released_pod_leaves_nothing():

@@ -94,6 +94,15 @@ def test_pinned_memory_counts(kind, held, gib, fits):
     assert points(node, {GPU: 1}, {kind: 1024 * gib}) == (FITS if fits else LEADING_FITS)
 
 
+@pytest.mark.parametrize(("held", "gib"), [((0, 1), 8), ((0,), 300)])
+def test_under_nri_pinned_memory_forms_no_groups(held, gib):
+    allocatable = Allocatable(memory=tuple(MemoryBlock(MEMORY, 256 * GIB, (node,)) for node in (0, 1)))
+    use = PodUse("ns", "old", (ContainerUse("main", memory=(MemoryBlock(MEMORY, GIB, held),)),))
+    node = NodeView.of(TOPOLOGY, allocatable, [use], devices={GPU: devices(4)})
+    found = [points(replace(node, nri=nri), {GPU: 1}, {MEMORY: 1024 * gib}) for nri in (False, True)]
+    assert found == [LEADING_FITS, FITS]
+
+
 @pytest.mark.parametrize(("policy", "drawn"), [(PolicyName.NONE, False), (PolicyName.BEST_EFFORT, True)])
 def test_a_kubelet_that_pins_cpus_without_aligning_them_draws_no_such_pod(policy, drawn):
     node = replace(view((4, 0), (4, 0)), policy=AlignmentPolicy(policy))

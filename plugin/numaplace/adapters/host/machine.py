@@ -12,10 +12,9 @@ from numaplace.adapters.host.host import parse_cpulist, read_topology
 from numaplace.adapters.host.memory import read_memory
 from numaplace.adapters.host.pci import PciBus
 from numaplace.core.managers.cpu.topology import CpuTopology
-from numaplace.core.managers.memory.machine import machine_memory
 from numaplace.core.model.names import Amounts
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.pinning.allocator import NO_MEMORY, Allocator, HostLimits, allocator_for, kept_memory
+from numaplace.core.pinning.allocator import NO_MEMORY, Allocator, HostLimits, allocator_for, bindable_memory
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.util.errors import InputError
 
@@ -41,11 +40,10 @@ class Machine:
         """
         if cpus is None:
             raise InputError("nri.mode exclusive: the cores of the CPUs cannot be read in host.sysfs")
-        sizes = self.memory
         return allocator_for(
             self.topology,
             cpus,
-            memory=machine_memory(sizes, kept_memory(sizes)) if settings.pin_memory else NO_MEMORY,
+            memory=bindable_memory(self.memory) if settings.pin_memory else NO_MEMORY,
             settings=settings,
             limits=self.limits,
             reserved_millicores=reserved_millicores,

@@ -21,11 +21,11 @@ from numaplace.core.managers.cpu.options import check_cpu_options, parse_cpu_opt
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.managers.cpu.topology import CpuTopology
-from numaplace.core.managers.memory.hints import capacity_of
-from numaplace.core.managers.memory.machine import MachineMemory
+from numaplace.core.managers.memory.machine import MachineMemory, machine_memory
 from numaplace.core.managers.memory.policies import MemoryPolicy, NoneMemoryPolicy
-from numaplace.core.managers.memory.static import PartialMemoryPolicy
-from numaplace.core.model.names import MEMORY, Amounts, ResourceName
+from numaplace.core.managers.memory.static import NriMemoryPolicy
+from numaplace.core.model.mask import mask_of
+from numaplace.core.model.names import MEMORY, Amounts
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.settings import PlacementSettings
@@ -45,9 +45,10 @@ MEMORY_KEPT = 0.05
 """The share of each NUMA node's memory that is not given to containers: the kernel needs some."""
 
 
-def kept_memory(sizes: Mapping[int, Amounts]) -> dict[int, dict[ResourceName, int]]:
-    """Return each NUMA node's reserved memory in bytes, by type."""
-    return {node: {MEMORY: int(amounts[MEMORY] * MEMORY_KEPT)} for node, amounts in sizes.items()}
+def bindable_memory(sizes: Mapping[int, Amounts]) -> MachineMemory:
+    """Return the memory that containers can be bound to. ``sizes`` has each NUMA node's bytes by type."""
+    kept = {node: {MEMORY: int(amounts.get(MEMORY, 0) * MEMORY_KEPT)} for node, amounts in sizes.items()}
+    return machine_memory(sizes, kept)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +103,10 @@ class Allocator:
         """The CPUs that stay in the shared pool whatever is assigned. This is never empty."""
         return self.shared_bits & ~self.assignable_bits
 
+    def mask_of_cpus(self, bits: int) -> int:
+        """Return the mask of these CPUs' NUMA nodes."""
+        return mask_of(node for node, cpus in self.cpu.topology.numa.items() if cpus & bits)
+
     def mems(self, nodes: Collection[int]) -> str:
         """Return ``cpuset.mems`` for memory on these NUMA nodes; empty without any."""
         return ranges({*nodes, *self.gpu_memory_nodes}) if nodes else ""
@@ -137,12 +142,12 @@ def allocator_for(
             f"{cpu_list(policy.reserved_bits & usable) or 'none'} of them are strictly reserved"
         )
     pool = pool & ~bits_of(limits.isolated) or pool
-    local = MachineMemory({node: sizes for node, sizes in memory.nodes.items() if node in cpus.numa})
+    local = {node: sizes for node, sizes in memory.nodes.items() if node in cpus.numa}
     return Allocator(
         topology=topology,
         settings=settings,
         cpu=policy,
-        memory=PartialMemoryPolicy(local, capacity_of(local)) if local.nodes else NoneMemoryPolicy(local),
+        memory=NriMemoryPolicy.of(local) if local else NoneMemoryPolicy(NO_MEMORY),
         usable_bits=usable,
         shared_bits=pool,
         kept_bits=_kept(policy, pool, settings.shared_min),

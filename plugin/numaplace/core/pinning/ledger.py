@@ -142,17 +142,23 @@ def memory_state(allocator: Allocator, ledger: Ledger) -> MemoryState:
 
     Blocks on fewer NUMA nodes are assigned first, so that the result does not depend on the order of the
     holdings.
+
+    A block fills its NUMA nodes in ascending order. So if blocks overlap, one can take the bytes that another
+    needs: a block on NUMA nodes 0 and 1 fills node 0, although a block on 0 and 2 does not fit on 2 alone.
+    The first block really is on node 1 then, so the second one's excess counts there.
     """
     state = allocator.memory.initial_state()
     machine = state.machine
     assigned = {key: one.memory for key, one in ledger.holdings.items() if one.memory}
     if not assigned:
         return state
-    sizes: dict[tuple[tuple[int, ...], ResourceName], list[int]] = {}
+    sizes: dict[tuple[tuple[int, ...], ResourceName], int] = {}
     for held in assigned.values():
         for block in held:
-            sizes.setdefault((block.nodes, block.type), []).append(block.size_bytes)
-    for nodes, type_ in sorted(sizes, key=lambda group: (len(group[0]), mask_of(group[0]), group[1])):
-        blocks = sizes[nodes, type_]
-        machine = machine.assign(nodes, type_, size_bytes=sum(blocks), blocks=len(blocks))
+            sizes[block.nodes, block.type] = sizes.get((block.nodes, block.type), 0) + block.size_bytes
+    spanned: dict[int, None] = {}
+    for nodes, type_ in sorted(sizes, key=lambda entry: (len(entry[0]), mask_of(entry[0]), entry[1])):
+        machine = machine.assign((*nodes, *spanned), type_, size_bytes=sizes[nodes, type_])
+        if len(nodes) > 1:
+            spanned |= dict.fromkeys(nodes)
     return replace(state, machine=machine, assigned=assigned)

@@ -16,10 +16,8 @@ from dataclasses import replace
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.kubelet import StatefulProvider
-from numaplace.core.managers.memory.hints import best_hint
 from numaplace.core.managers.memory.static import MemoryState
-from numaplace.core.model.mask import is_subset, mask_of
-from numaplace.core.model.names import MEMORY
+from numaplace.core.model.mask import mask_of
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import PlannedDevices
@@ -130,18 +128,14 @@ class NearMemory(StatefulProvider[MemoryState]):
         self, allocator: Allocator, devices: PlannedDevices, cpus: StatefulProvider[CpuState]
     ) -> None:
         super().__init__(allocator.memory)
-        self._numa, self._devices, self._cpus = allocator.cpu.topology.numa, devices, cpus
+        self._allocator, self._devices, self._cpus = allocator, devices, cpus
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
         if self.state.machine.nodes and (leaders := self._devices.leaders(container)):
             cpus = self._cpus.state.assigned_bits.get((pod.uid, container.name), 0)
-            mask = mask_of(node for node, bits in self._numa.items() if bits & cpus) or mask_of(leaders)
-            if mask != affinity.mask or not affinity.preferred:
-                # If another container's memory spans several NUMA nodes, the memory manager allocates only
-                # from all of those NUMA nodes together. So the mask may have to be widened.
-                hints = self.container_hints(pod, container).get(MEMORY) or ()
-                wider = best_hint([hint for hint in hints if is_subset(mask, hint.mask or 0)])
-                affinity = Hint(wider.mask if wider else mask, preferred=False)
+            mask = self._allocator.mask_of_cpus(cpus) or mask_of(leaders)
+            if mask != affinity.mask:
+                affinity = Hint(mask, preferred=False)
         super().allocate(pod, container, affinity)
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.located import NOT_LOCATED, kinds_of
 from numaplace.core.model.mask import union_of
@@ -67,13 +68,16 @@ def upcoming_request(
         amounts = amounts_of(requester.pod, other)
         pending = {one: amount for one, amount in requester.pending.items() if one in node.located} | amounts
         del pending[resource]
+        # Only numaplace's own plans set ``free_cpus``. Under the scope ``pod``, such a plan covers all
+        # containers, and it alone knows the scores of the CPUs and the memory.
+        is_pods_plan = request.free_cpus and node.resources[request.resource].settings.scope is Scope.POD
         requester = replace(
             requester,
             container=other.name,
             requested=frozenset(amounts),
             pending=pending,
             allocated_mask=0,
-            cpu_mask=0,
+            cpu_mask=requester.cpu_mask if is_pods_plan else 0,
         )
     return replace(
         request,

@@ -12,7 +12,7 @@ from numaplace.core.managers.cpu.topology import CpuTopology
 from numaplace.core.managers.memory.hints import capacity_of
 from numaplace.core.managers.memory.machine import MachineMemory, MemoryTable, NodeMemory
 from numaplace.core.managers.memory.policies import MemoryPolicy, NoneMemoryPolicy
-from numaplace.core.managers.memory.static import MAX_NUMA_NODES, PartialMemoryPolicy, StaticMemoryPolicy
+from numaplace.core.managers.memory.static import MAX_NUMA_NODES, NriMemoryPolicy, StaticMemoryPolicy
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.topology import NumaTopology
@@ -73,7 +73,11 @@ def model_of(view: NodeView, options: PolicyOptions | None = None) -> KubeletMod
         options or (policy and policy.scoring) or PolicyOptions(),
         cpu,
         memory_policy_from(
-            allocatable, view.topology, static=bool(allocatable.memory), minor=view.kubelet_minor
+            allocatable,
+            view.topology,
+            static=bool(allocatable.memory),
+            minor=view.kubelet_minor,
+            nri=view.nri,
         ),
     )
 
@@ -99,13 +103,13 @@ def cpu_policy_from(
 
 
 def memory_policy_from(
-    allocatable: Allocatable, topology: NumaTopology, *, static: bool, minor: int = 0
+    allocatable: Allocatable, topology: NumaTopology, *, static: bool, minor: int = 0, nri: bool = False
 ) -> MemoryPolicy | None:
     """Return the memory manager's policy, with each NUMA node's memory taken from ``allocatable``.
 
     The kubelet reports one block per NUMA node and type under ``Static``, and no blocks under ``None``. The
     result is ``None`` if the blocks contradict ``static``, or if any block does not name exactly one known
-    NUMA node.
+    NUMA node. ``nri`` says that numaplace assigns the memory (``nri.memory``).
     """
     if static != bool(allocatable.memory):
         return None
@@ -115,11 +119,10 @@ def memory_policy_from(
             return None
         size = block.size_bytes
         tables[block.nodes[0]][block.type] = MemoryTable(total=size, allocatable=size, free=size)
-    if static and len(tables) > MAX_NUMA_NODES:
-        # No kubelet handles that many NUMA nodes, so it must be numaplace that assigns the memory
-        # (nri.memory). Keep only the few NUMA nodes that have memory to assign.
-        part = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items() if found})
-        return PartialMemoryPolicy(part, capacity_of(part))
+    # No kubelet handles more NUMA nodes than the limit, so numaplace must be assigning their memory.
+    if static and (nri or len(tables) > MAX_NUMA_NODES):
+        with_memory = {node: NodeMemory(found, (node,)) for node, found in tables.items() if found}
+        return NriMemoryPolicy.of(with_memory)
     machine = MachineMemory({node: NodeMemory(found, (node,)) for node, found in tables.items()})
     if not static:
         return NoneMemoryPolicy(machine)

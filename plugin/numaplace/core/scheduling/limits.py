@@ -51,7 +51,7 @@ class Limits:
         self._nri = view.nri
         self._policy = None if view.policy is None else view.policy.name
         self._with_pinned_memory = room.with_pinned_memory
-        self._in_memory_groups = nodes_of(union_of(view.snapshot.memory_groups))
+        self._in_memory_groups = nodes_of(union_of(view.memory_groups))
         self._is_idle = not any(room.devices[name].in_use for name in devices)
 
     def alone(self, resource: ResourceName) -> int:

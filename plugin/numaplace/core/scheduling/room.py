@@ -61,7 +61,7 @@ class Room:
             pinned.add(CPU)
         self.compute = {name: _stock(snapshot, name) for name in COMPUTE if name in pinned}
         self.stocks = self.devices | self.compute
-        self._aligns = _aligns(view)
+        self._aligns, self._nri = _aligns(view), view.nri
         self.links = {
             name: FreeLinks(located_resource, _free_ids(snapshot, name), aligns=self._aligns)
             for name, located_resource in view.located.items()
@@ -75,7 +75,9 @@ class Room:
 
     @property
     def with_pinned_memory(self) -> set[int]:
-        """The NUMA nodes on which a container has pinned memory or hugepages."""
+        """The NUMA nodes on which the kubelet has pinned memory or hugepages. They join no new group."""
+        if self._nri:
+            return set()
         return {node for name, stock in self.compute.items() if is_memory(name) for node in stock.in_use}
 
     def _claim(self, pod: Pod) -> None:

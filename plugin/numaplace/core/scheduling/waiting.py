@@ -218,7 +218,7 @@ class _Space:
 
     def __init__(self, view: NodeView, arrivals: Sequence[Arrival] = (), *, pack: bool = True) -> None:
         self.room = Room(view, NO_CLAIMS, arrivals=arrivals, pack=pack)
-        self._memory_groups = view.snapshot.memory_groups
+        self._memory_groups = view.memory_groups
 
     def first_split(self, needs: Sequence[_Need], *, pack: bool) -> str:
         """Return the first container that finds no free layout, or an empty string."""

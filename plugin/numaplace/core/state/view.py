@@ -135,6 +135,11 @@ class NodeView:
         """Whether a manager assigns exclusive CPUs or the memory of specific NUMA nodes."""
         return bool(self.allocatable.cpus or self.allocatable.memory)
 
+    @property
+    def memory_groups(self) -> frozenset[int]:
+        """The groups of the kubelet's memory manager (``Snapshot.memory_groups``). numaplace forms none."""
+        return frozenset() if self.nri else self.snapshot.memory_groups
+
     def with_nri(self, nri: NodeView) -> NodeView:
         """Take CPUs, memory and the policy from ``nri``; keep the devices of this view."""
         own, other = self.snapshot, nri.snapshot
@@ -147,7 +152,6 @@ class NodeView:
                 topology=replace(own.topology, cpus={**own.topology.cpus, **other.topology.cpus}),
                 pods=tuple(_joined_pods(own.pods, other.pods)),
                 tallies=tallies,
-                memory_groups=other.memory_groups,
             ),
             allocatable=replace(self.allocatable, cpus=nri.allocatable.cpus, memory=nri.allocatable.memory),
             policy=nri.policy,

@@ -14,7 +14,6 @@ from numaplace.adapters.kubelet.config.read import KubeletSettings, settings_of
 from numaplace.core.model.names import MEMORY, ResourceName
 from numaplace.core.model.quantity import binary_text
 from numaplace.core.model.ranges import ranges
-from numaplace.core.pinning.allocator import kept_memory
 from numaplace.simulate.live.facts import LiveNode, Section
 from numaplace.simulate.scenario.kubelet import GATES, POLICY_KEYS, RESERVATION_KEYS, pod_level_gate
 
@@ -32,7 +31,8 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
     known = facts.document
     if node.view.nri:
         unknown = node.config is not None and node.config.nri.memory and not node.view.allocatable.memory
-        yield _without_managers(node), (MANAGED, MEMORY_UNKNOWN) if unknown else (MANAGED,)
+        limits = _of(known, ("maxPods", "podsPerCore", *RESERVATION_KEYS))
+        yield limits, (MANAGED, MEMORY_UNKNOWN) if unknown else (MANAGED,)
         return
     inferred = _inferred(node)
     if not known:
@@ -66,22 +66,6 @@ def _option_gates(settings: KubeletSettings) -> dict[str, bool]:
     """
     values = {name: settings.alpha(name) if "Alpha" in name else settings.beta(name) for name in GATES}
     return {name: on for name, on in values.items() if name in settings.gates or on == ("Alpha" in name)}
-
-
-def _without_managers(node: LiveNode) -> dict[str, Any]:
-    """Return the section for a node on which numaplace assigns the CPUs instead of the kubelet.
-
-    If numaplace also pins memory, ``reservedMemory`` is set to the memory that numaplace keeps for the
-    system.
-    """
-    known, config = node.kubelet.document, node.config
-    document = _of(known, ("maxPods", "podsPerCore", *RESERVATION_KEYS))
-    if config is not None and config.nri.memory:
-        document["reservedMemory"] = [
-            {"numaNode": id_, "limits": {str(name): size for name, size in sizes.items()}}
-            for id_, sizes in kept_memory(node.view.machine_memory).items()
-        ]
-    return document
 
 
 def _of(document: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:

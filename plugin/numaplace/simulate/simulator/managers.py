@@ -8,13 +8,13 @@ from typing import TypeVar
 
 from numaplace.core.managers.admission import Merge, merge_of
 from numaplace.core.managers.cpu.policy import CpuPolicy, NoneCpuPolicy
-from numaplace.core.managers.memory.machine import MachineMemory, machine_memory
+from numaplace.core.managers.memory.machine import machine_memory
 from numaplace.core.managers.memory.policies import MEMORY_POLICIES, MemoryPolicy
 from numaplace.core.managers.memory.reserved import reserved_memory
 from numaplace.core.managers.node_fit import NodeFit
 from numaplace.core.model.names import MEMORY, ResourceName, Strategy
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.pinning.allocator import NO_MEMORY, Allocator, allocator_for
+from numaplace.core.pinning.allocator import NO_MEMORY, Allocator, allocator_for, bindable_memory
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import policy_for
 from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario, ScenarioKubelet
@@ -23,7 +23,6 @@ from numaplace.simulate.simulator.machine import (
     node_fit,
     numa_topology,
     reserved_memory_bytes,
-    stated_reservation,
 )
 from numaplace.util.errors import InputError, ScenarioError
 
@@ -86,11 +85,12 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
     if any(enabled.values()):
         names = ", ".join(name for name, given in enabled.items() if given)
         raise ScenarioError((f"{place}: nri is for kubelets that pin and align nothing: remove {names}",))
+    sizes = {node.id: node.sizes for node in machine.numa_nodes}
     try:
         allocator = allocator_for(
             topology,
             cpu_topology(machine),
-            memory=_pinned_memory(settings, machine) if placement.pin_memory else NO_MEMORY,
+            memory=bindable_memory(sizes) if placement.pin_memory else NO_MEMORY,
             settings=replace(placement, reserved_cpus=placement.reserved_cpus or settings.reservation.cpus),
             reserved_millicores=settings.reservation.millicores,
         )
@@ -98,16 +98,6 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
         raise ScenarioError(tuple(f"{place}: nri: {line}" for line in str(error).splitlines())) from error
     fit = node_fit(settings, machine)
     return Managers(topology, placement.options, None, allocator.cpu, allocator.memory, fit, allocator)
-
-
-def _pinned_memory(settings: ScenarioKubelet, machine: Machine) -> MachineMemory:
-    """Return the memory of the NUMA nodes, less the kubelet's ``reservedMemory``."""
-    sizes = {node.id: node.sizes for node in machine.numa_nodes}
-    reserved = reserved_memory(
-        settings.reservation.numa_memory, nodes=machine.ids, reservation=stated_reservation(settings)
-    )
-    _check_reserved(reserved, machine)
-    return machine_memory(sizes, reserved)
 
 
 def _check_reserved(reserved: Mapping[int, Mapping[ResourceName, int]], machine: Machine) -> None:

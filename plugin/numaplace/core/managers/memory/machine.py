@@ -78,9 +78,13 @@ class NodeMemory:
 
 @dataclass(frozen=True, slots=True)
 class MachineMemory:
-    """All NUMA nodes by id. A mask that names a node the machine lacks raises ``KeyError``."""
+    """All NUMA nodes by id. A mask that names a node the machine lacks raises ``KeyError``.
+
+    Without ``forms_groups``, only bytes are counted, and any set of NUMA nodes can serve any allocation.
+    """
 
     nodes: Mapping[int, NodeMemory]
+    forms_groups: bool = True
 
     def satisfies(self, mask: int, requests: Sizes) -> bool:
         """Return whether the mask's nodes have the requested bytes free, of every type."""
@@ -113,13 +117,14 @@ class MachineMemory:
         changed = dict(self.nodes)
         for id_ in nodes:
             node = changed[id_]
-            node = NodeMemory(node.tables, nodes, node.assignments + blocks)
+            if self.forms_groups:
+                node = NodeMemory(node.tables, nodes, node.assignments + blocks)
             taken = min(node.table(type_).free, size_bytes)
             if taken:
                 node = node.with_table(type_, node.table(type_).taking(taken))
                 size_bytes -= taken
             changed[id_] = node
-        return MachineMemory(changed)
+        return MachineMemory(changed, self.forms_groups)
 
     def release(self, block: MemoryBlock) -> MachineMemory:
         """Release a block, and return its bytes to its NUMA nodes in their order.
@@ -133,14 +138,15 @@ class MachineMemory:
         size_bytes = block.size_bytes
         for id_ in block.nodes:
             node = changed[id_]
-            left = node.assignments - 1
-            node = NodeMemory(node.tables, node.cells if left else (id_,), left)
+            if self.forms_groups:
+                left = node.assignments - 1
+                node = NodeMemory(node.tables, node.cells if left else (id_,), left)
             given = min(node.table(block.type).reserved, size_bytes)
             if given:
                 node = node.with_table(block.type, node.table(block.type).taking(-given))
                 size_bytes -= given
             changed[id_] = node
-        return MachineMemory(changed)
+        return MachineMemory(changed, self.forms_groups)
 
     def allocatable_blocks(self) -> tuple[MemoryBlock, ...]:
         """Return one block per node and type that has allocatable bytes. The kubelet's order is random."""

@@ -13,7 +13,7 @@ sorted by the name of the type.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
@@ -25,7 +25,7 @@ from numaplace.core.managers.memory.hints import (
     capacity_of,
     regenerate_hints,
 )
-from numaplace.core.managers.memory.machine import MachineMemory
+from numaplace.core.managers.memory.machine import MachineMemory, NodeMemory
 from numaplace.core.managers.memory.requests import Requests, container_requests, is_placed, pod_requests
 from numaplace.core.managers.memory.reuse import NOTHING_REUSABLE, Assigned, Reusable, shrink_init_blocks
 from numaplace.core.model.mask import is_subset, mask_of, nodes_of
@@ -202,11 +202,21 @@ class StaticMemoryPolicy:
         return found
 
 
-class PartialMemoryPolicy(StaticMemoryPolicy):
-    """The policy ``Static``, limited to some of the machine's NUMA nodes.
+class NriMemoryPolicy(StaticMemoryPolicy):
+    """The policy with which numaplace itself binds memory. It differs from ``Static`` in two ways.
 
-    If an affinity names other NUMA nodes, those are ignored.
+    It may have only some of the machine's NUMA nodes. If an affinity names other NUMA nodes, those are
+    ignored.
+
+    Its NUMA nodes form no groups. With groups, one pod that spans two NUMA nodes would bind each later pod to
+    both, and those pods would keep the group alive after the large pod has ended. The price is that the large
+    pod's memory may fill a NUMA node on which a small pod depends.
     """
+
+    @classmethod
+    def of(cls, nodes: Mapping[int, NodeMemory]) -> NriMemoryPolicy:
+        machine = MachineMemory(nodes, forms_groups=False)
+        return cls(machine, capacity_of(machine))
 
     def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState:
         mask = (affinity.mask or 0) & mask_of(self.machine.nodes)
