@@ -46,7 +46,6 @@ class Metrics:
     def __init__(self, *, version: str, clock: Callable[[], float]) -> None:
         self._families = families = Families()
         self._registry = families.registry
-        self.nri = NriMetrics(families)
         self._live = SnapshotCollector(clock)
         self._registry.register(self._live)
         ProcessCollector(registry=self._registry)
@@ -82,6 +81,7 @@ class Metrics:
             "numa_allocation_strategy",
         )
         self.steering = SteeringMetrics(families, score_selections=self._score_selections)
+        self.nri = NriMetrics(families, score_selections=self._score_selections)
         self._vendor_choices = families.counter(
             "vendor_choices",
             "Decisions for which the preference of a vendor plugin was requested, by result.",

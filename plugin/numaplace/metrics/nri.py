@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 
+from prometheus_client import Counter
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from numaplace.metrics.family import PREFIX, Families
+from numaplace.core.model.names import Strategy
+from numaplace.metrics.family import PREFIX, Families, Family
 
 PINNED = "pinned"
 """The ``result`` of a pinned container.
@@ -31,9 +33,13 @@ class Inactive(StrEnum):
 
 
 class NriMetrics:
-    """The metrics of NRI. Its methods are called on the event loop."""
+    """The metrics of NRI. Its methods are called on the event loop.
 
-    def __init__(self, families: Families) -> None:
+    The counter ``score_selections`` is shared with GetPreferredAllocation and steering.
+    """
+
+    def __init__(self, families: Families, *, score_selections: Family[Counter]) -> None:
+        self._score_selections = score_selections
         self._live = _LiveCollector()
         families.registry.register(self._live)
         self._answers = families.counter(
@@ -54,6 +60,9 @@ class NriMetrics:
 
     def set_degraded(self, counts: Mapping[str, int]) -> None:
         self._live.degraded = counts
+
+    def count_score_selection(self, strategy: Strategy) -> None:
+        self._score_selections.at(strategy).inc()
 
     def fell_back(self) -> None:
         self._fallbacks.inc()

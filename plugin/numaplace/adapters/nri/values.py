@@ -58,6 +58,10 @@ class Pod:
     cgroup_parent: str = ""
     cpu_shares: int = 0
 
+    @property
+    def key(self) -> tuple[str, str]:
+        return self.namespace, self.name
+
 
 @dataclass(frozen=True, slots=True)
 class Resources:

@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from enum import StrEnum
 
 from numaplace.core.managers.cpu.bits import cpu_list
+from numaplace.core.managers.memory.requests import pod_requests
 from numaplace.core.model.mask import mask_of, nodes_of
+from numaplace.core.model.pod import Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.ledger import Holding, Ledger
 from numaplace.core.placement.text import numa_text
@@ -21,7 +23,7 @@ class Degraded(StrEnum):
     SHARED = "shared"
     """The container is entitled to exclusive CPUs, but runs in the shared pool."""
     LATE = "late"
-    """It has been moved to other CPUs since it started."""
+    """It has been moved to other CPUs since it was created."""
     NOT_APPLIED = "not-applied"
     """The runtime or the kernel has not applied its cpuset."""
     MISALIGNED = "misaligned"
@@ -31,7 +33,19 @@ class Degraded(StrEnum):
     OVERLAP = "overlap"
     """Its exclusive CPUs are reserved by the current settings, or are in a cpuset of another component."""
     MEMORY = "memory"
-    """Its memory is not bound to NUMA nodes despite ``nri.memory``."""
+    """Its memory is not bound despite ``nri.memory``, although its pod does not need all NUMA nodes."""
+
+
+def needs_all_memory_nodes(allocator: Allocator, pod: Pod) -> bool:
+    """Return whether the pod's memory would span all NUMA nodes even on the empty machine.
+
+    Such a pod loses nothing if its memory is not bound.
+    """
+    machine, requests = allocator.memory.initial_state().machine, pod_requests(pod, since_1_38=True)
+    every = mask_of(machine.nodes)
+    return len(machine.nodes) > 1 and not any(
+        machine.satisfies(every & ~(1 << node), requests) for node in machine.nodes
+    )
 
 
 def placement_faults(
@@ -48,7 +62,7 @@ def placement_faults(
     # A container that is larger than its devices' NUMA nodes has to extend beyond them.
     fits = bits.bit_count() <= near.bit_count()
     if near and (bits & ~topology.bits_in_numa(nodes_of(device_mask)) if fits else not bits & near):
-        used = numa_text(mask_of(node for node, cpus in topology.numa.items() if cpus & bits))
+        used = numa_text(allocator.mask_of_cpus(bits))
         yield (
             Degraded.MISALIGNED,
             f"has CPUs {cpu_list(bits)} on {used}, but its devices are on {numa_text(device_mask)}",

@@ -13,6 +13,7 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import reduce
+from itertools import takewhile
 from operator import or_
 
 from numaplace.core.managers.admission import Scope
@@ -20,6 +21,7 @@ from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.memory.requests import is_placed
 from numaplace.core.managers.memory.static import StaticMemoryPolicy
+from numaplace.core.model.mask import mask_of, union_of, width
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices
@@ -69,7 +71,7 @@ def reserve(
     If the plan has a ``refusal``, the caller must reject the pod. Otherwise the caller keeps the plan's
     ledger.
     """
-    finished = {earlier.name for earlier in _before(pod, container) if earlier.kind is ContainerKind.INIT}
+    finished = _finished_before(pod, container)
     without_resources = {
         other.name
         for other in pod.in_order
@@ -93,6 +95,21 @@ def reserve(
     return replace(planned, ledger=ledger)
 
 
+def mask_for_devices(allocator: Allocator, planned: PodPlan, container: str) -> int:
+    """Return the NUMA nodes from which the container's devices should come; 0 for any.
+
+    Under the scope ``pod``, the containers of a large pod have one affinity of several NUMA nodes, but each
+    may have its CPUs on one of them. For example, two containers fill a NUMA node each, and request a VF
+    each. Given only the affinity, ``most-allocated`` would take both VFs from the same NUMA node.
+    """
+    settings, own = allocator.settings, planned.containers[container]
+    affinity = own.affinity or 0
+    is_shared = settings.scope is Scope.POD and len(planned.containers) > 1
+    if is_shared and settings.cpus_follow and width(affinity) > 1:
+        return allocator.mask_of_cpus(own.holding.cpu_bits) or affinity
+    return affinity
+
+
 def assign(
     allocator: Allocator,
     ledger: Ledger,
@@ -103,7 +120,10 @@ def assign(
     held: HeldDevices,
     interrupt: Interrupt = never,
 ) -> tuple[Ledger, Mapping[str, ContainerPlan]]:
-    """Assign CPUs and memory to a container that is being created, and plan the pod's later containers.
+    """Assign CPUs and memory to a container that is being created, and plan the pod's other containers.
+
+    App containers can be created in any order, because the kubelet skips one whose image or ConfigMap is
+    missing, and tries it again later.
 
     Return the new ledger, and the new plans by container. There are no new plans if an earlier plan covers
     this container. A container that restarts keeps its holding. That container is planned again only if it is
@@ -119,21 +139,14 @@ def assign(
             placed = set()
         skipped = {other.name for other in pod.in_order} - placed - {container}
     else:
-        # The ledger has nothing for this pod. So earlier containers with exclusive CPUs or pinned memory have
-        # finished, as have earlier init containers. Skip them all. Do not skip sidecars, because they are
-        # restarted.
-        skipped = {
-            earlier.name
-            for earlier in _before(pod, container)
-            if earlier.kind is ContainerKind.INIT
-            or (earlier.kind is ContainerKind.APP and is_pinned(allocator, pod, earlier))
-        }
+        skipped = _finished_before(pod, container)
     planned = plan(
         allocator,
         ledger,
         _without(pod, skipped),
         devices=devices,
         held=held,
+        home=_home(allocator, ledger, pod, devices=devices, held=held),
         interrupt=interrupt,
         explain=False,
     )
@@ -176,9 +189,33 @@ def _without_reservation(ledger: Ledger, pod: Pod) -> Ledger:
     return ledger.released(pod.uid) if pod.uid in ledger.planned_at else ledger
 
 
-def _before(pod: Pod, container: str) -> tuple[Container, ...]:
-    containers = pod.in_order
-    return containers[: [candidate.name for candidate in containers].index(container)]
+def _finished_before(pod: Pod, container: str) -> set[str]:
+    """Return the init containers that have exited when this container starts."""
+    earlier = takewhile(lambda candidate: candidate.name != container, pod.in_order)
+    return {candidate.name for candidate in earlier if candidate.kind is ContainerKind.INIT}
+
+
+def _home(allocator: Allocator, ledger: Ledger, pod: Pod, *, devices: Devices, held: HeldDevices) -> int:
+    """Return the NUMA nodes that the pod's other containers have settled on; 0 if the plan may choose.
+
+    Under the scope ``pod``, one plan normally covers all containers. But after a restart of the daemon, only
+    the running containers have holdings, and without the pod's spec, each container is planned alone. The
+    managers' hints would not lead such a container to the others. For example, they ignore a running
+    container with half a CPU, although its memory is bound to NUMA node 1.
+    """
+    if allocator.settings.scope is not Scope.POD:
+        return 0
+    own = [holding for holding in ledger.of_pod(pod.uid).values() if not holding.foreign]
+    if mask := union_of(allocator.mask_of_cpus(one.cpu_bits) | mask_of(one.memory_nodes) for one in own):
+        return mask
+    unknown = held.keys() - {container.name for container in pod.in_order}
+    return union_of(
+        device.mask
+        for name in unknown
+        for resource, ids in held[name].items()
+        for id_ in ids
+        if resource in devices and (device := devices[resource].devices.get(id_))
+    )
 
 
 def _without(pod: Pod, names: Collection[str]) -> Pod:

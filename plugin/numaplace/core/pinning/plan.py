@@ -21,13 +21,14 @@ from numaplace.core.managers.admission import Decision, HintProvider, Hints, Out
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.kubelet import StatefulProvider
 from numaplace.core.managers.memory.static import MemoryState
-from numaplace.core.model.names import IdsByResource, ResourceName
+from numaplace.core.model.names import CPU, IdsByResource, ResourceName
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices, PlannedDevices
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
 from numaplace.core.pinning.near import NearCpus, NearMemory
 from numaplace.core.prediction.rejection import rejection_text
+from numaplace.core.topology_manager.compare import best_of, criteria_for
 from numaplace.core.topology_manager.fast_merge import DEFAULT_LIMITS, Limits
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.merge import ProvidersHints
@@ -85,6 +86,7 @@ def plan(
     *,
     devices: Devices = NO_DEVICES,
     held: HeldDevices = NOTHING_HELD,
+    home: int = 0,
     at_seconds: float = 0.0,
     interrupt: Interrupt = never,
     explain: bool = True,
@@ -93,7 +95,8 @@ def plan(
 
     ``devices`` covers all device resources, including those of other plugins. ``held`` are the devices that
     the pod's containers already have. The pod's existing holdings in the ledger are kept. Under
-    ``best-effort``, the result never has a refusal.
+    ``best-effort``, the result never has a refusal. A ``home`` other than 0 is the mask of the NUMA nodes to
+    use, whatever the hints and scores say.
 
     Without ``explain``, the work is bounded and much smaller. The decisions then omit the losing candidates,
     and the last container's ``devices`` are not picked.
@@ -101,7 +104,15 @@ def plan(
     policy = allocator.settings.policy
     refusal = ""
     admission = partial(
-        _Admission, allocator, ledger, pod, devices=devices, held=held, interrupt=interrupt, explain=explain
+        _Admission,
+        allocator,
+        ledger,
+        pod,
+        devices=devices,
+        held=held,
+        home=home,
+        interrupt=interrupt,
+        explain=explain,
     )
     if policy is not PolicyName.BEST_EFFORT:
         strict = admission(policy=policy)
@@ -109,6 +120,18 @@ def plan(
             return strict.result(at_seconds)
         refusal = rejection_text(strict.outcome, pod)
     return admission(policy=PolicyName.BEST_EFFORT).result(at_seconds, refusal=refusal)
+
+
+def is_decided_by_scores(allocator: Allocator, planned: ContainerPlan) -> bool:
+    """Return whether the scores changed the plan's NUMA nodes (KEP-6007, ``numa_score_selection_total``)."""
+    result = planned.decision.result
+    if not result.preferred:
+        return result.selection is not None and result.selection.score_decided
+    # ``selection`` would also merge the hints that are not preferred, which is slow, and they cannot win.
+    criteria = criteria_for(
+        allocator.topology, allocator.settings.policy, options=planned.options, best_non_preferred=0
+    )
+    return best_of(result.preferred, criteria).mask != best_of(result.preferred, criteria.structural()).mask
 
 
 def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
@@ -182,6 +205,7 @@ class _Admission:
         *,
         devices: Devices,
         held: HeldDevices,
+        home: int,
         policy: PolicyName,
         interrupt: Interrupt,
         explain: bool,
@@ -216,6 +240,8 @@ class _Admission:
         def decide(hints: ProvidersHints) -> PolicyResult:
             interrupt()
             options = settings.options_for(pod, aligned_resources(hints))
+            if home:
+                hints = [{CPU: [Hint(home, preferred=True)]}]
             return merge(
                 policy, hints, topology, options, limits=DEFAULT_LIMITS if explain else _ADMISSION_LIMITS
             )

@@ -423,11 +423,13 @@ class Decider:
         """Update the node's state, the CPU reservation and the metrics, and log the decision."""
         self._record_preference(call, decision.placement.ids, decision.attribution)
         self._move_reservation(call, decision)
+        # If the planner has chosen the NUMA nodes, it has also counted that choice.
+        is_planned = decision.request.requester.cpu_mask and self._planner() is not None
         self._metrics.decided(
             call.resource,
             strategy=decision.placement.strategy,
             outcome=decision.placement.outcome,
-            score_decided=decision.placement.score_decided,
+            score_decided=decision.placement.score_decided and not is_planned,
             duration_seconds=duration_seconds,
             degraded=decision.degraded,
         )

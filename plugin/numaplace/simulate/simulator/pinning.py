@@ -15,7 +15,7 @@ from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, ResourceDevices
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
-from numaplace.core.pinning.lifecycle import assign, is_pinned, needs_plan, reserve
+from numaplace.core.pinning.lifecycle import assign, is_pinned, mask_for_devices, needs_plan, reserve
 from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan
 from numaplace.simulate.plugins.choice import Vendors
@@ -67,7 +67,7 @@ class PinningPlugin(PreferredPlugin):
         )
         if planned.refusal:
             raise AllocationError(planned.refusal, reason=TOPOLOGY_AFFINITY_ERROR)
-        return planned.containers[container.name].affinity or 0
+        return mask_for_devices(self._allocator, planned, container.name)
 
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
         return free_cpus(self._allocator, self._ledger, pod)

@@ -310,9 +310,9 @@ async def test_memory_is_restored_from_the_cpuset_and_unbound_by_a_resize(node):
     async with node.serving("exclusive", **settings):
         assert node.now(late).mems == "0"
     async with node.serving("exclusive", **settings) as served:
-        second = await run(node, "second", 2, memory_limit_bytes=25 * GIB)
+        second, _ = [await run(node, name, 2, memory_limit_bytes=15 * GIB) for name in ("second", "third")]
         assert second.resources.mems == "1"
-        await node.runtime.update_container(second.id, Resources(memory_limit_bytes=40 * GIB))
+        await node.runtime.update_container(second.id, Resources(memory_limit_bytes=25 * GIB))
         assert node.now(second).mems == "0-1"
         assert await degraded(served) == [("second", "memory")]
 

@@ -3,9 +3,12 @@
 from types import SimpleNamespace
 
 import pytest
+from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
 from numaplace.daemon.features.pinning.pod_lives import PodLives
 
-STOPPED, RUNNING = ("default", "stopped"), ("default", "running")
+STOPPED, RUNNING, WAITING = ("default", "stopped"), ("default", "running"), ("default", "waiting")
+GPU = "nvidia.com/gpu"
 
 
 def listing(*pods):
@@ -36,3 +39,37 @@ def test_a_force_deleted_pod_does_not_end_its_successor(order):
     running.started_pods = {}
     lives.stopped(SimpleNamespace(id="old", uid="old"))
     assert lives.take_ended(running, listing(STOPPED), lambda: specs) == {"old"}
+
+
+def planned_pod_has_ended(*lists, spec=None):
+    """Return for each pair of a List's time and entries whether the pod has ended by then."""
+    specs = SimpleNamespace(pods={WAITING: spec} if spec else {})
+    running = SimpleNamespace(started_pods={"other": RUNNING})
+    lives = PodLives(lambda: 0.0)
+    lives.planned("uid", WAITING)
+    listings = (SimpleNamespace(entries=entries, taken_at_seconds=seconds) for seconds, entries in lists)
+    return [bool(lives.take_ended(running, listed, lambda: specs)) for listed in listings]
+
+
+def with_devices(*devices):
+    return {RUNNING: (), WAITING: (PodUse(*WAITING, (ContainerUse("main", devices),)),)}
+
+
+def spec_with(**init_limits):
+    return Pod("uid", *WAITING, (Container("main", {}, {}),), (Container("init", {}, init_limits),))
+
+
+@pytest.mark.parametrize("spec", [None, spec_with(cpu=1)], ids=["no spec", "outdated spec"])
+def test_a_planned_pod_lasts_as_long_as_its_devices(spec):
+    """Kubelets before 1.34 keep a rejected pod in the List, but without devices."""
+    lists = (1, with_devices()), (3600, with_devices(DeviceBlock(GPU, ("0",)))), (3601, with_devices())
+    assert planned_pod_has_ended(*lists, spec=spec) == [False, False, True]
+
+
+def test_a_planned_pod_may_have_devices_that_only_its_init_container_requests():
+    lists = (3600, with_devices()), (3601, {RUNNING: ()})
+    assert planned_pod_has_ended(*lists, spec=spec_with(**{GPU: 1})) == [False, True]
+
+
+def test_a_planned_pod_outlasts_the_list_of_a_starting_kubelet():
+    assert planned_pod_has_ended((1, with_devices()), (2, {}), (3, {RUNNING: ()})) == [False, False, True]

@@ -23,6 +23,7 @@ from numaplace.adapters.nri.values import Adjustment, Container, Created, Pod, R
 from numaplace.api.nri import DegradedContainer
 from numaplace.core.managers.cpu.bits import bits_of, cpus_of
 from numaplace.core.model import pod as requested
+from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import PodUid
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.annotation import ANNOTATION, to_annotation
@@ -48,7 +49,6 @@ from numaplace.daemon.features.pinning.specs import (
 from numaplace.daemon.features.pinning.starts import FailedStarts, with_their_pods
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.decider import Pods
-from numaplace.util.errors import PodRefusedError
 from numaplace.util.slices import in_slices
 
 WAIT_SECONDS = 0.6
@@ -139,6 +139,10 @@ class ExclusiveCpus(Plugin):
         ]
 
     @property
+    def started_pods(self) -> frozenset[PodKey]:
+        return frozenset(self._running.started_pods.values())
+
+    @property
     def degraded(self) -> tuple[DegradedContainer, ...]:
         return tuple(
             DegradedContainer(running.pod.namespace, running.pod.name, running.name, reason.value, clause)
@@ -201,8 +205,6 @@ class ExclusiveCpus(Plugin):
         if former is not None and not former.started:
             self._starts.recreated(former.key)
         self.holdings.lives.runs_in(pod)
-        # Record the container first. If this response arrives too late, the next response then corrects the
-        # container's cpuset.
         running = self._running.add(pod, container)
         if self._others_pin():
             if running.cpus:
@@ -214,10 +216,10 @@ class ExclusiveCpus(Plugin):
         try:
             adjustment = await self._create(running, container)
             updates = self._updates()
-        except PodRefusedError:
-            self._running.remove(container.id)
-            raise
         except BaseException:
+            # Unless it is rejected, the container starts without a cpuset. ``start_container`` then finds it
+            # unknown, pins it, and reports it as late.
+            self._running.remove(container.id)
             self._sent = None
             raise
         finally:
@@ -279,7 +281,7 @@ class ExclusiveCpus(Plugin):
     async def start_container(self, pod: Pod, container: Container) -> None:
         running = self._running.by_id.get(container.id)
         if running is None:
-            # It was created while numaplace connected, so neither Synchronize nor an event has reported it.
+            # It was created while numaplace connected, or the response to its creation took too long.
             self.holdings.lives.runs_in(pod)
             running = self._running.add(pod, container)
             self._running.start(running)
@@ -470,10 +472,19 @@ class ExclusiveCpus(Plugin):
         keys = {container.key for container in existing}
         holdings.ledger = with_idle(restore(self._allocator, existing), self.ledger, keys)
         holdings.release_ended()
-        for id_, spec in specs.items():
-            holdings.adopt(self._running.by_id[id_], spec, until_seconds=until_seconds)
-            yield
-        holdings.reserve_for_stopped(pods, until_seconds=until_seconds)
+        # A pod that may still choose its NUMA nodes comes last. Otherwise it could take the CPUs beside
+        # another pod's devices or running containers.
+        settled = holdings.settled(pods)
+        for is_settled in (True, False):
+            for pod, container in found:
+                if (pod.key in settled) == is_settled:
+                    running = self._running.by_id[container.id]
+                    holdings.adopt(running, specs[container.id], until_seconds=until_seconds)
+                    yield
+            group = [pod for pod in pods if (pod.key in settled) == is_settled]
+            holdings.reserve_for_stopped(group, until_seconds=until_seconds)
+            if is_settled:
+                holdings.reserve_for_admitted(pods, until_seconds=until_seconds)
 
     def _existing(self, spec: requested.Pod, pod: Pod, container: Container) -> RunningContainer:
         found = as_found(spec, pod, container)

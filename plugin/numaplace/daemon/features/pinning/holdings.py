@@ -10,7 +10,8 @@ each plan a deadline.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from numaplace.adapters.host.host import parse_cpulist
@@ -19,29 +20,30 @@ from numaplace.core.managers.cpu.bits import bits_of, cpu_list, cpus_of
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.memory.requests import is_placed
 from numaplace.core.model import pod as requested
-from numaplace.core.model.mask import mask_of, union_of
+from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import CPU, IdsByResource, PodKey
 from numaplace.core.model.pod import ContainerKind, PodUid
 from numaplace.core.pinning.allocator import Allocator
-from numaplace.core.pinning.degraded import Degraded, placement_faults
+from numaplace.core.pinning.degraded import Degraded, needs_all_memory_nodes, placement_faults
 from numaplace.core.pinning.devices import UNATTRIBUTED
 from numaplace.core.pinning.ledger import EMPTY, Holding, Ledger, cpu_state, shared_bits
 from numaplace.core.pinning.lifecycle import (
     assign,
     assign_cpus,
     is_pinned,
+    mask_for_devices,
     named,
     needs_plan,
     rerun_init,
     reserve,
 )
 from numaplace.core.pinning.near import free_cpus
-from numaplace.core.pinning.plan import plan
+from numaplace.core.pinning.plan import ContainerPlan, is_decided_by_scores, plan
 from numaplace.core.pinning.resize import resize
 from numaplace.core.pinning.view import ledger_view
 from numaplace.core.state.view import NodeView
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
-from numaplace.daemon.features.pinning.pod_lives import PodLives
+from numaplace.daemon.features.pinning.pod_lives import PodLives, has_devices
 from numaplace.daemon.features.pinning.report import NriReport, PinnedContainer
 from numaplace.daemon.features.pinning.running import Running, RunningContainers
 from numaplace.daemon.features.pinning.specs import known_spec, with_devices
@@ -77,6 +79,7 @@ class Holdings:
         self.ledger = EMPTY
         self.running = RunningContainers(allocator)
         self.lives = PodLives(clock)
+        self._counted: dict[PodUid, set[str]] = {}
         self._view: tuple[Ledger, NodeView] | None = None
 
     @property
@@ -105,6 +108,7 @@ class Holdings:
         if ended := self.lives.take_ended(self.running, self._node.now.listed, lambda: self._pods.specs):
             self.ledger = self.ledger.without([key for key in self.ledger.holdings if key[0] in ended])
             for uid in ended:
+                self._counted.pop(uid, None)
                 for running in self.running.of_pod(uid).values():
                     running.degraded.clear()
 
@@ -142,9 +146,23 @@ class Holdings:
         self.ledger = planned.ledger
         self.lives.planned(pod.uid, pod.key)
         decided = planned.containers[container]
+        self._count(pod.uid, [decided])
         if decided.mixed_strategies:
             self._report.mixed_strategies(pod.key, container, decided.options.strategy)
-        return decided.affinity or 0
+        return mask_for_devices(self.allocator, planned, container)
+
+    def _count(self, uid: PodUid, plans: Iterable[ContainerPlan]) -> None:
+        """Count the choices that scores have decided: one for the pod or each container, as the scope says.
+
+        A pod is planned for each of its device resources, and again when its first container is created. Only
+        the first plan chooses freely, so only that one counts.
+        """
+        counted = self._counted.setdefault(uid, set())
+        for planned in plans:
+            if planned.decision.container not in counted:
+                counted.add(planned.decision.container)
+                if is_decided_by_scores(self.allocator, planned):
+                    self._report.decided_by_scores(planned.options.strategy)
 
     def free_cpus(self, pod: requested.Pod) -> Mapping[int, int]:
         return free_cpus(self.allocator, self.ledger, pod)
@@ -223,7 +241,8 @@ class Holdings:
             self.ledger = before
             raise PodRefusedError(f"container {name} {clause} (nri.requireExclusiveCPUs is true)")
         running.first_bits = running.first_bits or holding.cpu_bits
-        if self.allocator.settings.pin_memory and not holding.memory:
+        is_unbound = self.allocator.settings.pin_memory and not holding.memory
+        if is_unbound and not needs_all_memory_nodes(self.allocator, spec):
             faults[Degraded.MEMORY] = "takes memory from any NUMA node"
         if lacking:
             self._report.lacks(running.pod, name, lacking)
@@ -243,7 +262,11 @@ class Holdings:
         running.degraded[reason] = clause
 
     def note_late(self, running: Running, clause: str) -> None:
-        if (bits := self.cpu_bits(running)) and running.started:
+        """Report that the container got its exclusive CPUs after its creation.
+
+        It may not have started yet. But the runtime may already have passed the old cpuset to its process.
+        """
+        if bits := self.cpu_bits(running):
             self.degrade(
                 running, Degraded.LATE, f"{clause} ({cpu_list(bits)}); restart it if it binds threads"
             )
@@ -264,6 +287,28 @@ class Holdings:
                 self.describe(running.pod, running.name, self.ledger.holdings[running.key]), event=False
             )
             self.note_late(running, "started without its exclusive CPUs, and was moved to them while it ran")
+
+    def settled(self, pods: Iterable[Pod]) -> set[PodKey]:
+        """Return the pods whose NUMA nodes are already decided, by their holdings or their devices."""
+        holders = {uid for uid, _ in self.ledger.holdings}
+        return {
+            pod.key
+            for pod in pods
+            if pod.uid in holders
+            or any(any(self._devices.of(pod, name)) for name in self.listed_containers(pod.key))
+        }
+
+    def reserve_for_admitted(self, sandboxes: Iterable[Pod], *, until_seconds: float) -> None:
+        """Reserve CPUs and memory again for the pods that have devices, but no sandbox yet.
+
+        Such a pod may be waiting for a volume. The runtime does not know it, so it is taken from the List.
+        """
+        listed, specs = self._node.now.listed, self._pods.specs
+        for key in sorted(listed.entries.keys() - {pod.key for pod in sandboxes}):
+            spec = specs.pods.get(key)
+            if spec is not None and has_devices(spec.uid, key, listed, specs):
+                with suppress(TimeoutError, PodRefusedError):
+                    self.plan_for(spec, spec.in_order[0].name, interrupt=Deadline(self._clock, until_seconds))
 
     def reserve_for_stopped(self, pods: Sequence[Pod], *, until_seconds: float) -> None:
         """Reserve CPUs and memory for the containers that are waiting to be started or restarted.
@@ -297,14 +342,14 @@ class Holdings:
             pod,
             name,
             cpus_of(bits),
-            mask_of(node for node, cpus in self.allocator.cpu.topology.numa.items() if cpus & bits),
+            self.allocator.mask_of_cpus(bits),
             holding.memory_nodes,
             exclusive=bool(holding.cpu_bits),
             why=BY_CPU if holding.cpu_bits else shares,
         )
 
     def _assign(self, pod: Pod, spec: requested.Pod, name: str, *, until_seconds: float) -> Sequence[str]:
-        """Assign a container's CPUs and memory, and reserve those of the pod's later containers.
+        """Assign a container's CPUs and memory, and reserve those of the pod's other containers.
 
         Return a description of each resource that the container could not get.
         """
@@ -327,6 +372,7 @@ class Holdings:
                 self.allocator, self.ledger, spec, name, mask=union_of(self._devices.of(pod, name))
             )
             return ()
+        self._count(spec.uid, plans.values())
         return plans[name].lacking if name in plans else ()
 
     def _resize(self, running: Running, spec: requested.Pod, *, device_masks: Collection[int]) -> str:

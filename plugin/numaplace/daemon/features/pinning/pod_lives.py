@@ -9,18 +9,27 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from numaplace.adapters.nri.values import Pod
-from numaplace.core.model.names import PodKey
+from numaplace.core.model.names import PodKey, is_extended_resource
 from numaplace.core.model.pod import PodUid
 from numaplace.core.state.attribution import Specs
 from numaplace.core.state.list_change import Entries, ListChange
 from numaplace.daemon.features.pinning.running import RunningContainers
 from numaplace.daemon.features.pinning.specs import known_spec
 
-KEPT_SECONDS = 300.0
-"""A planned pod's reservation expires if none of its containers is created within this time.
+ADMISSION_SECONDS = 120.0
+"""How long a planned pod may take to get its devices. A vendor plugin can delay that by a minute."""
 
-The time is long because image pulls can be slow.
-"""
+
+def has_devices(uid: PodUid, key: PodKey, listed: ListChange, specs: Specs) -> bool:
+    """Return whether the pod holds devices. A List omits init containers, so for those the spec decides."""
+    if any(container.devices for use in listed.entries.get(key, ()) for container in use.containers):
+        return True
+    spec = specs.pods.get(key)
+    return (
+        spec is not None
+        and spec.uid == uid
+        and any(is_extended_resource(name) for init in spec.init_containers for name in init.limits)
+    )
 
 
 @dataclass(slots=True)
@@ -48,6 +57,8 @@ class PodLives:
     - A later pod has the same name. A List shows no UIDs, so it cannot reveal this case.
     - Its sandbox has stopped, and the pod is not among the known specs of active pods. This case is needed
       because kubelets before 1.34 also list terminated pods.
+    - It is only planned, and has no devices although its admission is over. This case is needed because those
+      kubelets also list rejected pods. A pod with devices may wait for its image or volumes for any time.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -116,12 +127,14 @@ class PodLives:
         self, running: RunningContainers, listed: ListChange, specs: Callable[[], Specs]
     ) -> set[PodUid]:
         """Forget and return the pods that have ended."""
-        is_complete, now, ended = self._is_complete(listed.entries, running), self._clock(), set()
+        is_complete, ended = self._is_complete(listed.entries, running), set()
         for uid in self.idle(running):
             life = self._lives[uid]
             unlisted = life.key not in listed.entries and not self.is_newer_than(uid, listed)
             if life.sandbox is None:
-                is_over = unlisted or now - life.since_seconds > KEPT_SECONDS
+                is_late = listed.taken_at_seconds - life.since_seconds > ADMISSION_SECONDS
+                is_rejected = is_late and not has_devices(uid, life.key, listed, specs())
+                is_over = (unlisted or is_rejected) and is_complete
             elif life.stopped:
                 is_over = (unlisted and is_complete) or known_spec(life.sandbox, specs()) is None
             else:

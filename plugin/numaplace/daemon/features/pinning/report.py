@@ -147,6 +147,9 @@ class NriReport:
         self._metrics.container(LeftAlone.NO_ROOM)
         self._log.info("not pinned", **_names(pod, container), reason=LeftAlone.NO_ROOM, lacking=what)
 
+    def decided_by_scores(self, strategy: Strategy) -> None:
+        self._metrics.count_score_selection(strategy)
+
     def mixed_strategies(self, pod: PodKey, container: str, used: Strategy) -> None:
         self._log.info(
             "resources have different strategies", pod="/".join(pod), container=container, strategy=used
