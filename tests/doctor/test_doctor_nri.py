@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from doctor_site import Patient, Report
 from numaplace.api.codec import decode
-from numaplace.api.nri import DegradedContainer, NriContainer, NriStatus
+from numaplace.api.nri import DegradedContainer, NriContainer, NriStatus, SplitPod
 from numaplace.core.model.podresources import Allocatable
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, PathKind, Sample, SocketFact
@@ -60,6 +60,17 @@ async def test_degraded_containers_are_named(running: Patient) -> None:
     finding = report.warning("nri", "containers-degraded", "(shared): 1")
     assert finding.detail == "default/router, container main gets no exclusive CPUs"
     assert "nri.requireExclusiveCPUs" in finding.advice
+
+
+async def test_split_pods_are_named(running: Patient) -> None:
+    split = (
+        SplitPod("default", "radio", "", (0, 1), 1),
+        *(SplitPod("db", "pg", name, (0, 1, 3), 2) for name in ("main", "backup")),
+    )
+    report = await examined(running, NriStatus("exclusive", connected=True, split=split))
+    radio, main, _ = report.warning("nri", "pods-split", "than they need: 2").detail.split("; ")
+    assert radio == "default/radio is on NUMA 0,1, and would fit on 1"
+    assert main == "db/pg, container main is on NUMA 0,1,3, and would fit on 2"
 
 
 async def test_a_kubelet_that_pins_by_itself(running: Patient) -> None:

@@ -35,6 +35,19 @@ class DegradedContainer(Record, frozen=True):
     message: str = ""
 
 
+class SplitPod(Record, frozen=True):
+    """A running pod on more NUMA nodes than the ``needed`` number (``core.state.misaligned``).
+
+    Under the scope ``container``, each container is judged alone. Under ``pod``, ``container`` is empty.
+    """
+
+    namespace: str
+    pod: str
+    container: str = ""
+    numa_nodes: tuple[int, ...] = ()
+    needed: int = 0
+
+
 class CpuPool(Record, frozen=True):
     """The shared and the exclusive CPUs of one NUMA node."""
 
@@ -46,8 +59,8 @@ class CpuPool(Record, frozen=True):
 class NriStatus(Endpoint, frozen=True):
     """The response of ``/nri``.
 
-    If the daemon cannot pin containers, ``reason`` says why. ``numa_nodes`` is empty unless ``mode`` is
-    ``exclusive``.
+    If the daemon cannot pin containers, ``reason`` says why. ``numa_nodes`` and ``split`` are empty unless
+    ``mode`` is ``exclusive``.
     """
 
     PATH: ClassVar[str] = "/nri"
@@ -59,3 +72,4 @@ class NriStatus(Endpoint, frozen=True):
     containers: tuple[NriContainer, ...] = ()
     numa_nodes: tuple[CpuPool, ...] = ()
     degraded: tuple[DegradedContainer, ...] = ()
+    split: tuple[SplitPod, ...] = ()

@@ -61,6 +61,17 @@ def misaligned_in(pod: PodUse, snapshot: Snapshot, *, kinds: Kinds) -> Iterator[
         yield Misaligned(pod, container, _least_mask(snapshot, container), needed)
 
 
+def as_one_container(pod: PodUse) -> PodUse:
+    """Return the pod with all its resources in one container without a name, as the scope ``pod`` sees it."""
+    whole = ContainerUse(
+        "",
+        devices=tuple(block for container in pod.containers for block in container.devices),
+        cpus=frozenset(cpu for container in pod.containers for cpu in container.cpus),
+        memory=tuple(block for container in pod.containers for block in container.memory),
+    )
+    return replace(pod, containers=(whole,))
+
+
 def _sufficient_width(snapshot: Snapshot, container: ContainerUse) -> int:
     """Return how many NUMA nodes a split container would need. Return 0 if it uses no more than it needs."""
     if width(snapshot.container_mask(container)) < 2:

@@ -10,7 +10,9 @@ from collections.abc import Iterator
 from numaplace.api.nri import NriStatus
 from numaplace.config.placement import placement_settings
 from numaplace.config.schema import NriMode
+from numaplace.core.model.mask import mask_of
 from numaplace.core.model.ranges import ranges
+from numaplace.core.placement.text import numa_text
 from numaplace.doctor.checks.registration import LIFT_CONFINEMENT, RUN_AS_ROOT
 from numaplace.doctor.facts import Facts, PathKind
 from numaplace.doctor.findings import Finding
@@ -21,6 +23,7 @@ DRA_CPU_DRIVER = "dra.cpu-"
 """The DRA driver dra-driver-cpu registers with a socket whose name has this prefix."""
 
 MOST_NAMED = 5
+RECREATE = "recreate the pod once one NUMA node has enough free resources"
 REMEDIES = {
     "shared": "free CPUs and restart the pod; nri.requireExclusiveCPUs makes such containers fail instead",
     "late": "restart the container if it binds threads; docs/nri.md says how a pod waits for numaplace",
@@ -56,6 +59,7 @@ def nri(facts: Facts) -> Iterator[Finding]:
             f"{status.runtime} is connected: {len(status.containers)} containers are pinned",
         )
     yield from _degraded(status)
+    yield from _split(status)
     yield from _others(facts, status)
     yield from _dra_driver(facts)
     yield from _host(facts)
@@ -74,8 +78,25 @@ def _degraded(status: NriStatus | None) -> Iterator[Finding]:
             "containers-degraded",
             f"containers lack the CPUs or memory that their spec entitles them to ({reason}): {len(found)}",
             "; ".join(found[:MOST_NAMED]),
-            REMEDIES.get(reason, "recreate the pod once one NUMA node has enough free resources"),
+            REMEDIES.get(reason, RECREATE),
         )
+
+
+def _split(status: NriStatus | None) -> Iterator[Finding]:
+    if status is None or not status.split:
+        return
+    found = [
+        f"{one.namespace}/{one.pod}{f', container {one.container}' if one.container else ''} is on "
+        f"{numa_text(mask_of(one.numa_nodes))}, and would fit on {one.needed}"
+        for one in status.split
+    ]
+    pods = {(one.namespace, one.pod) for one in status.split}
+    yield Finding.warning(
+        "pods-split",
+        f"running pods are on more NUMA nodes than they need: {len(pods)}",
+        "; ".join(found[:MOST_NAMED]),
+        RECREATE,
+    )
 
 
 def _unusable(facts: Facts, status: NriStatus | None) -> str:

@@ -5,23 +5,29 @@ from __future__ import annotations
 import asyncio
 import random
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from operator import attrgetter
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.adapters.nri.connection import serve
 from numaplace.adapters.nri.plugin import Environment, Identity, Plugin
-from numaplace.api.nri import CpuPool, NriContainer, NriStatus
+from numaplace.api.nri import CpuPool, NriContainer, NriStatus, SplitPod
 from numaplace.api.state import InactiveFeature
 from numaplace.config.schema import NriMode
+from numaplace.core.managers.admission import Scope
+from numaplace.core.model.located import kinds_of
 from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.names import PodKey
 from numaplace.core.model.ranges import ranges
 from numaplace.core.pinning.degraded import Degraded
+from numaplace.core.state.misaligned import as_one_container, misaligned_in
 from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.options import PolicyName
-from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, ready_made
+from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
 from numaplace.daemon.features.pinning.exclusive import ExclusiveCpus
 from numaplace.daemon.features.pinning.follow import FollowDevices
@@ -90,7 +96,7 @@ class PinningFeature(Feature):
         return {"nri": self._run}
 
     def endpoints(self) -> Mapping[str, Endpoint]:
-        return {NriStatus.PATH: lambda: ready_made(self._status())}
+        return {NriStatus.PATH: self._endpoint}
 
     def inactive(self) -> Iterator[InactiveFeature]:
         if trouble := self.trouble:
@@ -259,6 +265,13 @@ class PinningFeature(Feature):
         exclusive = self._config.nri.mode is NriMode.EXCLUSIVE
         return self._report.trouble or (self._others_pin() if exclusive else "")
 
+    def _endpoint(self) -> Callable[[], NriStatus]:
+        status, plugin, view = self._status(), self._plugin, self.services.view()
+        if not isinstance(plugin, ExclusiveCpus) or view is None or not view.nri:
+            return lambda: status
+        view, started = view.with_claims(self.services.state.now.claims), plugin.started_pods
+        return lambda: replace(status, split=tuple(_split_pods(view, started)))
+
     def _status(self) -> NriStatus:
         runtime, plugin = self._report.runtime, self._plugin
         containers = map(_container, plugin.containers if plugin else ())
@@ -289,6 +302,15 @@ class PinningFeature(Feature):
         self.services.metrics.nri.set_inactive(
             {Inactive.SETTINGS: self._unusable, Inactive.KUBELET: kubelet_manages}
         )
+
+
+def _split_pods(view: NodeView, started: Collection[PodKey]) -> Iterator[SplitPod]:
+    by_pod = view.policy is not None and view.policy.scope is Scope.POD
+    kinds = kinds_of(view.located)
+    for pod in sorted(view.pods, key=attrgetter("key")):
+        if pod.key in started:
+            for found in misaligned_in(as_one_container(pod) if by_pod else pod, view.snapshot, kinds=kinds):
+                yield SplitPod(*pod.key, found.container.name, nodes_of(found.mask), found.needed)
 
 
 def _container(pinned: PinnedContainer) -> NriContainer:

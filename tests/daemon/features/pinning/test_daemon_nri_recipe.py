@@ -1,0 +1,308 @@
+"""The recipe "With NRI instead of a policy" of docs/steering.md, under ordinary events on a node.
+
+The node has two NUMA nodes with 7 assignable CPUs, 32 GiB, 8 VFs and 4 GPUs each.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from functools import partial
+from itertools import permutations
+
+import pytest
+from daemon_site import GPU, MACHINE, VF, build_site, pod, until
+from doubles.runtime import FakeRuntime
+from nri_site import PATIENT_RUNTIME, Node, page
+from numaplace.adapters.host.host import parse_cpulist
+from numaplace.adapters.nri.values import Container, Resources
+from numaplace.core.pinning.annotation import ANNOTATION
+from numaplace.daemon.features.pinning.exclusive import ExclusiveCpus
+from numaplace.demo.emulator import ContainerSpec
+
+GIB = 1 << 30
+SPREAD, PACK = "least-allocated", "most-allocated"
+SELECTIONS = "numaplace_numa_score_selection_total"
+
+
+def box(name, cpus, devices=None, *, gib=1):
+    return ContainerSpec(name, devices or {}, cpus=cpus, memory_bytes=gib * GIB)
+
+
+def limits(spec):
+    cpu = {"cpu_shares": int(spec.cpus * 1024), "cpu_quota": int(spec.cpus * 100_000), "cpu_period": 100_000}
+    return Resources(memory_limit_bytes=spec.memory_bytes, **cpu)
+
+
+class RecipeNode(Node):
+    """A node on which a pod's admission, its sandbox and each of its containers are separate steps."""
+
+    def __post_init__(self):
+        super().__post_init__()
+        self.specs, self.admitted = {}, {}
+
+    def recipe(self, strategy=SPREAD, *, scope="pod", **more):
+        nri = {"reservedCPUs": "0,8", "memory": True}
+        return self.serving("exclusive", nri=nri, strategy=strategy, placement={"scope": scope}, **more)
+
+    async def admit(self, name, *boxes, sandbox=True):
+        spec = self.specs[name] = pod(name, containers=boxes)
+        self.admitted[name] = await self.site.kubelet.admit(spec)
+        if sandbox:
+            self.sandbox(spec, self.admitted[name])
+
+    async def create(self, name, *containers):
+        """Start these containers of an admitted pod, or all of them."""
+        spec = self.specs[name]
+        sandbox, boxes = self.sandbox(spec, self.admitted[name]), {one.name: one for one in spec.containers}
+        for container in containers or boxes:
+            await self.start(sandbox, container, limits(boxes[container]))
+
+    async def launch(self, name, *boxes):
+        await self.admit(name, *boxes)
+        await self.create(name)
+        return self.homes(name)
+
+    async def delete(self, name):
+        await self.runtime.stop_pod(f"sandbox-{name}")
+        await self.site.kubelet.remove(self.specs[name])
+        for spec in self.specs[name].containers:
+            await self.runtime.remove_container(self.made(name, spec.name).id)
+        await self.runtime.remove_pod(f"sandbox-{name}")
+
+    def homes(self, name):
+        """Return the NUMA nodes of the pod's devices, exclusive CPUs and memory."""
+        found = set()
+        for spec in self.specs[name].containers:
+            has = self.made(name, spec.name).resources
+            found |= self.site.nodes_of(self.admitted[name], spec.name) | (parse_cpulist(has.mems) or {0, 1})
+            if spec.cpus >= 1:
+                assert len(parse_cpulist(has.cpus)) == spec.cpus
+                found |= {cpu // 8 for cpu in parse_cpulist(has.cpus)}
+        return sorted(found)
+
+
+@pytest.fixture
+async def node(root, monkeypatch):
+    monkeypatch.setattr("numaplace.daemon.features.pinning.exclusive.TICK_SECONDS", 0.02)
+    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    site.pods_api = True
+    runtime = FakeRuntime(root / "nri.sock", PATIENT_RUNTIME)
+    async with site.kubelet, runtime.running():
+        yield RecipeNode(site, runtime)
+
+
+async def complaints(served):
+    status = await page(served)
+    return [(one["pod"], one.get("reason", "split")) for one in (*status["degraded"], *status["split"])]
+
+
+# Large pods.
+
+
+async def test_small_pods_are_spread_during_and_after_a_large_pod(node):
+    async with node.recipe() as served:
+        assert await node.launch("large", box("main", 8)) == [0, 1]
+        assert await node.launch("old", box("main", 1)) == [1]
+        await node.delete("large")
+        assert [await node.launch(f"db{n}", box("main", 1)) for n in range(4)] == [[0], [0], [1], [0]]
+        assert await complaints(served) == []
+
+
+@pytest.mark.parametrize("strategy", [SPREAD, PACK])
+@pytest.mark.parametrize(
+    "boxes",
+    [
+        pytest.param([box("main", 4, {GPU: 8})], id="all GPUs"),
+        pytest.param([box("main", 13, {GPU: 1})], id="all CPUs"),
+        pytest.param([box("main", 2, gib=40)], id="memory of both NUMA nodes"),
+        pytest.param([box("main", 2, gib=62)], id="more memory than can be bound"),
+        pytest.param([box("a", 6), box("b", 6, {VF: 1})], id="a VF in the second container"),
+        pytest.param([box("a", 6, {VF: 1}), box("b", 6, {VF: 1})], id="a VF in each container"),
+    ],
+)
+async def test_a_pod_that_needs_the_whole_machine_is_neither_split_nor_degraded(node, boxes, strategy):
+    async with node.recipe(strategy) as served:
+        await node.launch("small", box("main", 1))
+        assert await node.launch("large", *boxes) == [0, 1]
+        assert await complaints(served) == []
+
+
+async def test_a_container_that_an_earlier_release_bound_to_a_memory_group_is_taken_over(node):
+    """Release 0.9.0 wrote this annotation for a small pod beside a large one."""
+    written = '{"cpus":"9-10","memory":[{"type":"memory","size":1073741824,"numa":[0,1]}],'
+    written += '"why":"because it requests whole CPUs"}'
+    await node.admit("old", box("main", 2))
+    resources = replace(limits(box("main", 2)), cpus="9-10", mems="0-1")
+    old = Container("old", "sandbox-old", "main", annotations={ANNOTATION: written}, resources=resources)
+    async with node.runtime.starting((await node.runtime.create_container(old)).id):
+        pass
+    async with node.recipe() as served:
+        assert (node.now(old).cpus, node.now(old).mems) == ("9-10", "0-1")
+        assert [await node.launch(name, box("main", 3)) for name in "ab"] == [[0], [1]]
+        assert await complaints(served) == [("old", "split")]
+
+
+# The order of containers.
+
+THREE = {
+    "a VF in the first": (box("a", 1, {VF: 1}), box("b", 1), box("c", 0.5)),
+    "a VF in the last": (box("a", 1), box("b", 0.5), box("c", 1, {VF: 1})),
+    "no device": (box("a", 0.5), box("b", 1), box("c", 0.5)),
+}
+
+
+@pytest.mark.parametrize("restarts", [False, True], ids=["one daemon", "restarts"])
+@pytest.mark.parametrize("order", list(map("".join, permutations("abc"))))
+@pytest.mark.parametrize("shape", THREE)
+async def test_a_pod_stays_together_whichever_container_starts_first(node, shape, order, restarts):
+    """Once its VF or its first container has put the pod on NUMA node 1, node 0 becomes the emptier one."""
+    node.site.resources = (VF,)
+    async with node.recipe():
+        await node.launch("neighbor", box("main", 1, {VF: 2}))
+        await node.admit("pod", *THREE[shape])
+        steps = [partial(node.delete, "neighbor"), partial(node.create, "pod", order[0])]
+        for step in reversed(steps) if shape == "no device" else steps:
+            await step()
+        if not restarts:
+            await node.create("pod", *order[1:])
+    for container in order[1:] if restarts else ():
+        async with node.recipe():
+            await node.create("pod", container)
+    assert node.homes("pod") == [1]
+
+
+@pytest.mark.parametrize("knows_specs", [True, False])
+@pytest.mark.parametrize("order", list(map("".join, permutations("abc"))))
+async def test_containers_that_start_without_the_daemon_join_their_pods_device(node, order, knows_specs):
+    node.site.resources, node.site.pods_api = (VF,), knows_specs
+    async with node.recipe():
+        await node.site.admit("vfs", {VF: 2})
+        await node.admit("pod", *THREE["a VF in the first"])
+    await node.create("pod", *order)
+    async with node.recipe():
+        assert node.homes("pod") == [1]
+
+
+async def test_after_a_restart_a_waiting_container_comes_before_a_pod_that_may_choose(node):
+    async with node.recipe(PACK):
+        await node.admit("pod", box("late", 4), box("early", 2))
+        await node.create("pod", "early")
+    await node.admit("batch", box("main", 4))
+    await node.create("batch")
+    async with node.recipe(PACK):
+        await node.create("pod", "late")
+        assert (node.homes("pod"), node.homes("batch")) == ([0], [1])
+
+
+# Reservations.
+
+
+async def wait_an_hour(served):
+    served.clock.skip(3600)
+    await served.poller.live(timeout_seconds=30)
+
+
+@pytest.mark.parametrize("sandbox", [True, False], ids=["image", "volume"])
+@pytest.mark.parametrize("meanwhile", ["an hour passes", "the runtime reconnects", "the daemon restarts"])
+async def test_cpus_stay_reserved_beside_the_devices_of_a_waiting_pod(node, meanwhile, sandbox):
+    gpu_pod = ("gpu", box("main", 5, {GPU: 2}))
+    if meanwhile == "the daemon restarts":
+        async with node.recipe(PACK):
+            await node.admit(*gpu_pod, sandbox=sandbox)
+    async with node.recipe(PACK) as served:
+        if meanwhile != "the daemon restarts":
+            await node.admit(*gpu_pod, sandbox=sandbox)
+        if meanwhile == "the runtime reconnects":
+            node.runtime.drop()
+            await until(lambda: len(served.log.events("connected to the container runtime")) == 2)
+            await node.runtime.until_connected()
+        await wait_an_hour(served)
+        assert await node.launch("batch", box("main", 4)) == [1]
+        await node.create("gpu")
+        assert node.homes("gpu") == [0]
+
+
+async def test_a_waiting_pod_that_is_deleted_frees_its_cpus(node):
+    async with node.recipe(PACK) as served:
+        await node.admit("gpu", box("main", 5, {GPU: 2}))
+        await wait_an_hour(served)
+        await node.site.kubelet.remove(node.specs["gpu"])
+        assert await node.launch("batch", box("main", 4)) == [0]
+
+
+# Splits.
+
+
+@pytest.mark.parametrize(("scope", "split"), [("pod", [("pair", "")]), ("container", [])])
+async def test_the_scope_decides_whether_containers_on_two_numa_nodes_are_a_split(node, scope, split):
+    async with node.recipe(scope=scope) as served:
+        for name in "ab":
+            await node.launch(name, box("main", 4))
+        assert await node.launch("pair", box("first", 3), box("second", 3)) == [0, 1]
+        assert [(one["pod"], one["container"]) for one in (await page(served))["split"]] == split
+
+
+@pytest.mark.parametrize(("scope", "container"), [("pod", ""), ("container", "main")])
+async def test_a_split_pod_is_listed_while_it_runs_and_recreating_it_helps(node, scope, container):
+    wide = ("wide", box("main", 5, {VF: 1}))
+    async with node.recipe(scope=scope) as served:
+        for name in "ab":
+            await node.launch(name, box("main", 4))
+        await node.admit(*wide)
+        assert (await page(served))["split"] == []
+        await node.create("wide")
+        assert (await page(served))["split"] == [
+            {"namespace": "default", "pod": "wide", "container": container, "numaNodes": [0, 1], "needed": 1}
+        ]
+        for name in ("a", "wide"):
+            await node.delete(name)
+        assert await node.launch("again", *wide[1:]) == [0]
+        assert await complaints(served) == []
+
+
+# The KEP's counter.
+
+
+@pytest.mark.parametrize(
+    ("boxes", "scope", "count"),
+    [
+        pytest.param([box("main", 1)], "pod", 1, id="CPUs"),
+        pytest.param([box("main", 1, {VF: 1, GPU: 1})], "pod", 1, id="two device resources"),
+        pytest.param([box("a", 1, {VF: 1}), box("b", 1, {GPU: 1}), box("c", 1)], "pod", 1, id="three"),
+        pytest.param([box("a", 0, {VF: 1}, gib=0), box("b", 0, gib=0)], "pod", 1, id="nothing to pin"),
+        pytest.param([box("a", 1, {VF: 1}), box("b", 1)], "container", 2, id="each container"),
+        pytest.param([box("main", 5)], "pod", 0, id="only one NUMA node fits"),
+        pytest.param([box("main", 8, {VF: 1})], "pod", 0, id="both are needed"),
+    ],
+)
+async def test_each_choice_by_scores_counts_once(node, boxes, scope, count):
+    async with node.recipe(scope=scope) as served:
+        assert await node.launch("first", box("main", 4, {VF: 1}, gib=8)) == [0]
+        assert served.count(SELECTIONS) == 0
+        await node.launch("second", *boxes)
+        assert served.count(SELECTIONS, numa_allocation_strategy=SPREAD) == count
+
+
+# Containers that start without their CPUs.
+
+
+async def test_a_container_that_is_starting_while_the_daemon_connects_is_late(node):
+    await node.admit("pod", box("main", 2))
+    await node.runtime.create_container(Container("id", "sandbox-pod", "main", resources=limits(box("", 2))))
+    async with node.recipe() as served:
+        assert await complaints(served) == [("pod", "late")]
+
+
+async def test_a_container_whose_creation_timed_out_is_pinned_and_late(node, monkeypatch):
+    async with node.recipe() as served:
+        await node.admit("pod", box("main", 2))
+        with monkeypatch.context() as patch:
+            patch.setattr("numaplace.adapters.nri.answers.LONGEST_SECONDS", 0.01)
+            patch.setattr(ExclusiveCpus, "_refresh", lambda *_: asyncio.Event().wait())
+            unpinned = Container("id", "sandbox-pod", "main", resources=limits(box("", 2)))
+            assert (await node.runtime.create_container(unpinned)).resources.cpus == ""
+        async with node.runtime.starting("id"):
+            pass
+        await until(lambda: node.now(unpinned).cpus == "1-2")
+        assert await complaints(served) == [("pod", "late")]
