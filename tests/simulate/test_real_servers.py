@@ -267,9 +267,7 @@ def test_cores_stay_whole(server):
         pytest.param([{"G": 1, "N": 1, "cpu": 4}], (1,), id="beside the GPU"),
         pytest.param([{"G": 1, "cpu": 10}], (0, 1), id="with all of the CPUs"),
         pytest.param([{"G": 1, "N": 1, "cpu": "500m"}], (1,), id="without exclusive CPUs"),
-        pytest.param(
-            [{"cpu": 1, "memory": "70Gi"}, {"G": 1, "cpu": 2}], (0, 1), id="in another container's group"
-        ),
+        pytest.param([{"cpu": 1, "memory": "70Gi"}, {"G": 1, "cpu": 2}], (1,), id="beside a pod on both"),
     ],
 )
 def test_memory_goes_with_the_cpus(server, pods, expected):
