@@ -88,12 +88,17 @@ class FakeRuntime:
 
     @asynccontextmanager
     async def starting(self, id_: str) -> AsyncIterator[None]:
-        """Start a container while the context is open. Updates of it are lost meanwhile."""
+        """Start a container while the context is open. Updates of it are lost meanwhile.
+
+        It may also stop meanwhile. containerd then still reports the start, after the stop.
+        """
         self._starting.add(id_)
         yield
         async with self._events:
             self._starting.remove(id_)
-            container = self.containers[id_] = replace(self.containers[id_], state=ContainerState.RUNNING)
+            container = replace(self.containers[id_], state=ContainerState.RUNNING)
+            if self.containers[id_].state != ContainerState.STOPPED:
+                self.containers[id_] = container
             await self._notify(Event.POST_START_CONTAINER, "PostStartContainer", container, container.pod_id)
 
     async def update_container(self, id_: str, requested: Resources) -> Container:

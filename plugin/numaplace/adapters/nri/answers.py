@@ -64,6 +64,7 @@ class Answers:
         self.runtime = Runtime("", "")
         self._pods: list[Pod] = []
         self._containers: list[Container] = []
+        self._stopped: set[str] = set()
         self._methods: dict[str, Callable[[bytes], Awaitable[bytes | None]]] = {
             "Configure": self._configure,
             "Synchronize": self._synchronize,
@@ -185,6 +186,10 @@ class Answers:
         await self._started(pod, container)
 
     async def _started(self, pod: Pod, container: Container) -> None:
+        if container.id in self._stopped:
+            # containerd watches for a container's exit before it reports the start, so the two events of a
+            # short init container can swap. The plugin would take it for a running container forever.
+            return
         self.repeated.started(container.id)
         await self._plugin.start_container(pod, container)
 
@@ -198,6 +203,7 @@ class Answers:
 
     async def _stop_container(self, payload: bytes) -> bytes:
         pod, container, _ = _decode_request(payload)
+        self._stopped.add(container.id)
         self.repeated.forget(container.id)
         updates = await self._plugin.stop_container(pod, container)
         return encode_updates(pb.UpdatesResponse, self.repeated.with_due(updates))
@@ -207,6 +213,7 @@ class Answers:
         await self._removed(pod, container)
 
     async def _removed(self, pod: Pod, container: Container) -> None:
+        self._stopped.discard(container.id)
         self.repeated.forget(container.id)
         await self._plugin.remove_container(pod, container)
 

@@ -187,6 +187,17 @@ async def test_init_containers_run_again_in_a_new_sandbox(node, pods_api, init, 
         assert not served.log.troubles
 
 
+async def test_an_init_container_that_exits_before_its_start_is_reported_is_released(node):
+    node.site.pods_api = True
+    async with node.serving("exclusive") as served:
+        sandbox = await admit(node, guaranteed("pod", 2, init=6))
+        await node.runtime.create_container(Container("init", sandbox.id, "init", resources=size(6)))
+        async with node.runtime.starting("init"):
+            await node.runtime.stop_container("init")
+        await node.start(sandbox, "main", size(2))
+        assert [one["container"] for one in (await page(served))["containers"]] == ["main"]
+
+
 # Entitlement.
 
 
