@@ -47,7 +47,12 @@ MEMORY_KEPT = 0.05
 
 def bindable_memory(sizes: Mapping[int, Amounts]) -> MachineMemory:
     """Return the memory that containers can be bound to. ``sizes`` has each NUMA node's bytes by type."""
-    kept = {node: {MEMORY: int(amounts.get(MEMORY, 0) * MEMORY_KEPT)} for node, amounts in sizes.items()}
+    kept = {}
+    for node, amounts in sizes.items():
+        total = amounts.get(MEMORY, 0)
+        in_hugepages = sum(size for type_, size in amounts.items() if type_ != MEMORY)
+        # As in the kubelet, reserving more than is left would wrap around to nearly unlimited memory.
+        kept[node] = {MEMORY: min(int(total * MEMORY_KEPT), total - in_hugepages)}
     return machine_memory(sizes, kept)
 
 
