@@ -25,6 +25,7 @@ from cluster.shell import REPOSITORY, Shell
 from cluster.testsite import NAMESPACE, NodeSite, Site
 from harness.flows import run_one_by_one
 from harness.pods import Pod, unique
+from harness.topology import SimulatedTopology
 from harness.waiters import until
 from numaplace import __version__
 from numaplace.core.model.device import Device
@@ -128,7 +129,8 @@ class Fresh:
         node_of = self.site.node.hardware.node_of
         devices = self.site.both.held()[pod]["main"].devices
         found = {node_of[one] for name, ids in devices.items() if name != MARKER for one in ids}
-        of_cpus = {TOPOLOGY.node_of_cpu()[cpu] for cpu in self.cpus(pod)}
+        node, container = self.container(pod)
+        of_cpus = {node.topology.node_of_cpu()[cpu] for cpu in node.cpus(container)}
         return found | of_cpus if len(of_cpus) == 1 else found
 
     def fit_labels(self) -> list[dict[str, str]]:
@@ -179,12 +181,14 @@ def _daemon_set(operator: Operator, devices: Sequence[Device], host_directory: P
 
 
 @contextlib.contextmanager
-def fresh_cluster(scratch: Path) -> Iterator[Fresh]:
+def fresh_cluster(scratch: Path, *, topology: SimulatedTopology = TOPOLOGY) -> Iterator[Fresh]:
     """Run the cluster until the block ends. Kubelets authorize by webhook, and the second is older."""
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(webhook_control_plane(scratch, ("n1", "n2")))
         large = [
-            stack.enter_context(large_node("containerd", scratch, number=number, kubelet=kubelet))
+            stack.enter_context(
+                large_node("containerd", scratch, number=number, kubelet=kubelet, topology=topology)
+            )
             for number, kubelet in enumerate(("KUBELET", "OLDER_KUBELET"), 1)
         ]
         nodes = tuple(
