@@ -9,6 +9,7 @@ import asyncio
 from dataclasses import replace
 from functools import partial
 from itertools import permutations
+from unittest import mock
 
 import pytest
 from daemon_site import GPU, MACHINE, VF, build_site, pod, until
@@ -18,6 +19,7 @@ from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import Container, Resources
 from numaplace.core.pinning.annotation import ANNOTATION
 from numaplace.daemon.features.pinning.exclusive import ExclusiveCpus
+from numaplace.daemon.features.pinning.holdings import Holdings
 from numaplace.demo.emulator import ContainerSpec
 
 GIB = 1 << 30
@@ -221,6 +223,18 @@ async def test_cpus_stay_reserved_beside_the_devices_of_a_waiting_pod(node, mean
         assert await node.launch("batch", box("main", 4)) == [1]
         await node.create("gpu")
         assert node.homes("gpu") == [0]
+
+
+async def test_without_time_left_the_connection_begins_no_plan_for_a_waiting_pod(node, monkeypatch):
+    """Even the start of a plan is costly, and after a reboot, a thousand pods may have no sandbox."""
+    async with node.recipe():
+        await node.admit("gpu", box("main", 5, {GPU: 2}), sandbox=False)
+    monkeypatch.setattr("numaplace.daemon.features.pinning.exclusive.SYNCHRONIZE_SECONDS", 0)
+    with mock.patch.object(Holdings, "plan_for") as plan_for:
+        async with node.recipe():
+            plan_for.assert_not_called()
+            await node.create("gpu")
+    assert node.homes("gpu") == [0]
 
 
 async def test_a_waiting_pod_that_is_deleted_frees_its_cpus(node):

@@ -484,7 +484,7 @@ class ExclusiveCpus(Plugin):
             group = [pod for pod in pods if (pod.key in settled) == is_settled]
             holdings.reserve_for_stopped(group, until_seconds=until_seconds)
             if is_settled:
-                holdings.reserve_for_admitted(pods, until_seconds=until_seconds)
+                yield from holdings.reserving_for_admitted(pods, until_seconds=until_seconds)
 
     def _existing(self, spec: requested.Pod, pod: Pod, container: Container) -> RunningContainer:
         found = as_found(spec, pod, container)

@@ -10,7 +10,7 @@ each plan a deadline.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -298,17 +298,25 @@ class Holdings:
             or any(any(self._devices.of(pod, name)) for name in self.listed_containers(pod.key))
         }
 
-    def reserve_for_admitted(self, sandboxes: Iterable[Pod], *, until_seconds: float) -> None:
+    def reserving_for_admitted(
+        self, sandboxes: Iterable[Pod], *, until_seconds: float
+    ) -> Generator[None, None, None]:
         """Reserve CPUs and memory again for the pods that have devices, but no sandbox yet.
 
         Such a pod may be waiting for a volume. The runtime does not know it, so it is taken from the List.
+        After a reboot, all pods are like that. So this yields between them, and leaves half of the time to
+        the caller. A pod that is left out is planned when its first container is created.
         """
         listed, specs = self._node.now.listed, self._pods.specs
+        deadline = Deadline(self._clock, (self._clock() + until_seconds) / 2)
         for key in sorted(listed.entries.keys() - {pod.key for pod in sandboxes}):
+            if self._clock() >= deadline.until_seconds:
+                return
             spec = specs.pods.get(key)
             if spec is not None and has_devices(spec.uid, key, listed, specs):
                 with suppress(TimeoutError, PodRefusedError):
-                    self.plan_for(spec, spec.in_order[0].name, interrupt=Deadline(self._clock, until_seconds))
+                    self.plan_for(spec, spec.in_order[0].name, interrupt=deadline)
+                yield
 
     def reserve_for_stopped(self, pods: Sequence[Pod], *, until_seconds: float) -> None:
         """Reserve CPUs and memory for the containers that are waiting to be started or restarted.
