@@ -187,6 +187,17 @@ async def test_init_containers_run_again_in_a_new_sandbox(node, pods_api, init, 
         assert not served.log.troubles
 
 
+async def test_an_init_container_that_exits_before_its_start_is_reported_is_released(node):
+    node.site.pods_api = True
+    async with node.serving("exclusive") as served:
+        sandbox = await admit(node, guaranteed("pod", 2, init=6))
+        await node.runtime.create_container(Container("init", sandbox.id, "init", resources=size(6)))
+        async with node.runtime.starting("init"):
+            await node.runtime.stop_container("init")
+        await node.start(sandbox, "main", size(2))
+        assert [one["container"] for one in (await page(served))["containers"]] == ["main"]
+
+
 # Entitlement.
 
 
@@ -310,9 +321,9 @@ async def test_memory_is_restored_from_the_cpuset_and_unbound_by_a_resize(node):
     async with node.serving("exclusive", **settings):
         assert node.now(late).mems == "0"
     async with node.serving("exclusive", **settings) as served:
-        second = await run(node, "second", 2, memory_limit_bytes=25 * GIB)
+        second, _ = [await run(node, name, 2, memory_limit_bytes=15 * GIB) for name in ("second", "third")]
         assert second.resources.mems == "1"
-        await node.runtime.update_container(second.id, Resources(memory_limit_bytes=40 * GIB))
+        await node.runtime.update_container(second.id, Resources(memory_limit_bytes=25 * GIB))
         assert node.now(second).mems == "0-1"
         assert await degraded(served) == [("second", "memory")]
 
