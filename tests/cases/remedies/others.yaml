@@ -99,6 +99,9 @@ doctor's tests:
   # Only for the reason "shared", and judged by the metric of the same containers.
   tests/daemon/features/pinning/test_daemon_nri_life.py::test_a_container_without_its_cpus_is_reported_until_it_has_them:
     [nri containers-degraded]
+  # Judged by the daemon's list of split pods.
+  tests/daemon/features/pinning/test_daemon_nri_recipe.py::test_a_split_pod_is_listed_while_it_runs_and_recreating_it_helps:
+    [nri pods-split]
 
 # The remaining findings of doctor, by check.
 doctor:

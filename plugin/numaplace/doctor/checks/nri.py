@@ -94,7 +94,7 @@ def _split(status: NriStatus | None) -> Iterator[Finding]:
     yield Finding.warning(
         "pods-split",
         f"running pods are on more NUMA nodes than they need: {len(pods)}",
-        "; ".join(found[:MOST_NAMED]),
+        "; ".join(found),
         RECREATE,
     )
 
