@@ -21,6 +21,7 @@ from numaplace.adapters.apiserver.decode import decode, entries_of, only_keys
 from numaplace.core.managers.admission import is_manager_rejection
 from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.model.pod import (
+    OWNERS_ON_NODE,
     ClaimRef,
     Container,
     ContainerKind,
@@ -63,8 +64,6 @@ _NOTHING = msgspec.Raw(b"{}")
 
 _REDIRECTION = re.compile(rb'numaplace/(device-plugins/?|kubelet\.sock)"')
 _SETS_NODE_NAME = re.compile(rb'"f:nodeName"')
-_OWNERS_ON_NODE = frozenset({"DaemonSet", "Node"})
-"""The kinds that own a pod of one particular node. The owner of a static pod's mirror is its Node."""
 
 
 class _ListMeta(msgspec.Struct, rename="camel"):
@@ -485,14 +484,14 @@ def _belongs_to_node(meta: _Meta) -> bool:
     Each bound pod has ``spec.nodeName``. But a binding sets that field without a field manager, so the
     managed fields name it only if the pod was created with it.
     """
-    if any(owner.kind in _OWNERS_ON_NODE for owner in meta.owner_references or ()):
+    if any(owner.kind in OWNERS_ON_NODE for owner in meta.owner_references or ()):
         return True
     return _SETS_NODE_NAME.search(memoryview(meta.managed_fields)) is not None
 
 
 def _is_replica(item: _Pod) -> bool:
     """Return whether the pod is a replica. DaemonSet pods and static pods are not: they belong to a node."""
-    kinds = {owner.kind for owner in item.metadata.owner_references or ()} - _OWNERS_ON_NODE
+    kinds = {owner.kind for owner in item.metadata.owner_references or ()} - OWNERS_ON_NODE
     if not kinds:
         return False
     try:

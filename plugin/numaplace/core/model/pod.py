@@ -22,6 +22,9 @@ MAX_ANNOTATION_LENGTH = 2048
 MAX_CLAIM_REFS = 256
 """If a pod has more references to claims than this, its claims are treated as unknown."""
 
+OWNERS_ON_NODE = frozenset({"DaemonSet", "Node"})
+"""The kinds that own a pod of one particular node. The owner of a static pod's mirror is its Node."""
+
 
 class PodOverride(StrEnum):
     """A setting that a pod may override. The value is the annotation's name after ``numaplace.io/``."""

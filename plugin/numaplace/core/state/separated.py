@@ -51,7 +51,4 @@ def _fits_an_empty_numa_node(pod: PodUse, snapshot: Snapshot) -> bool:
         for resource, mask, amount in snapshot.held(container):
             if mask:
                 amounts[resource] += amount
-    return any(
-        all(snapshot.usage(resource, 1 << numa).allocatable >= amount for resource, amount in amounts.items())
-        for numa in snapshot.topology.nodes
-    )
+    return bool(snapshot.nodes_large_enough(amounts))

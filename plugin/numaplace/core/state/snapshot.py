@@ -77,6 +77,14 @@ class Snapshot:
         """Return the usage of each NUMA node. A device of several NUMA nodes counts on each of them."""
         return {node: self.usage(resource, 1 << node) for node in self.topology.nodes}
 
+    def nodes_large_enough(self, amounts: Mapping[ResourceName, int]) -> list[int]:
+        """Return the NUMA nodes that could each hold all these amounts if they were empty."""
+        return [
+            node
+            for node in self.topology.nodes
+            if all(self.usage(name, 1 << node).allocatable >= amount for name, amount in amounts.items())
+        ]
+
     def off_nodes(self, resource: ResourceName) -> Usage:
         """Return the usage of the devices without a NUMA node. The method ``usage`` never counts them."""
         state = self.device_states.get(resource, NO_STATE)

@@ -88,15 +88,10 @@ class MarkerNeeds:
         options = self._settings.options_for(pod, amounts.keys() & self._located)
         if options.strategy is Strategy.NONE or not any(map(options.weights.of, amounts)):
             return False
-        topology, usage = self._node.topology, self._snapshot.usage
-        large_enough = [
-            numa
-            for numa in topology.nodes
-            if all(usage(name, 1 << numa).allocatable >= amount for name, amount in amounts.items())
-        ]
+        large_enough = self._snapshot.nodes_large_enough(amounts)
         if len(large_enough) < 2:
             return False
-        all_others = topology.mask & ~(1 << large_enough[-1])
+        all_others = self._node.topology.mask & ~(1 << large_enough[-1])
         return is_marker_affordable(self._node, all_others, other_resources=len(amounts))
 
     def _aligned(self, pod: Pod, container: Container | None) -> Amounts:

@@ -27,7 +27,7 @@ from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kubernetes_fields import POD_SPEC
 from numaplace.config.yamlfile.readers import did_you_mean
 from numaplace.core.model.names import MARKER, PodKey
-from numaplace.core.model.pod import Pod, PodUid
+from numaplace.core.model.pod import OWNERS_ON_NODE, Pod, PodUid
 from numaplace.core.model.text import listed
 from numaplace.simulate.scenario.marker import INJECT_LABEL
 from numaplace.simulate.scenario.not_applied import (
@@ -390,7 +390,7 @@ def _read_template(
     node = text_at(spec.section, "nodeName")
     # A stored pod has a nodeName once it is bound, so only its owner shows whether a scheduler has placed it.
     kinds = {kind, *(owner for owner, _, _ in _owners(keys.section, key[0]))}
-    belongs_to_node = bool(kinds & {"DaemonSet", "Node"} or (node and not (stored and kind == "Pod")))
+    belongs_to_node = bool(kinds & OWNERS_ON_NODE or (node and not (stored and kind == "Pod")))
     return Workload(
         kind,
         replace(pod, uid=PodUid(uid or f"{kind}/{key[0]}/{key[1]}"), belongs_to_node=belongs_to_node),
