@@ -60,6 +60,20 @@ def test_pods_wait_for_a_daemon_that_restarts(gated: GatedCluster) -> None:
     gated.wait_running(4)
 
 
+def test_pods_that_opt_out_of_the_marker_wait_for_the_daemon_too(gated: GatedCluster) -> None:
+    """The kubelet would reject them for their limit of 0, and the scheduler ignores that limit."""
+    worker, guaranteed = gated.workers[0], {"cpu": 1, "memory": "64Mi"}
+    worker.daemon.terminate()
+    try:
+        gated.wait(lambda: not worker.shown_devices().get(MARKER), "the kubelet to lose the markers")
+        gated.create("guaranteed", guaranteed | {MARKER: 0}, node=worker.name)
+        gated.create("best-effort", {MARKER: 0}, node=worker.name)
+        gated.wait(lambda: all("is restarting" in denial_of(one) for one in gated.pods().values()), "denials")
+    finally:
+        worker.daemon.start()
+    gated.wait_running(2)
+
+
 def test_frozen_replicas_stop_no_scheduling(gated: GatedCluster) -> None:
     controllers, longest = Api(gated.plane.kubeconfig("controller-manager")), 0.0
 

@@ -224,7 +224,7 @@ class Decider:
         try:
             return await self._daemons.ask(daemon, request, seconds=deadline - self._clock() - 0.05)
         except PeerError as error:
-            needed = ", ".join(sorted(pod.extended_resources & daemon.resources))
+            needed = ", ".join(sorted(pod.needed_plugins & daemon.resources))
             is_restarting = error.code == AWAY and self._daemons.is_restarting(daemon)
             if needed and is_restarting:
                 return TurnResponse(

@@ -17,6 +17,7 @@ from numaplace.adapters.apiserver.objects import POD, KnownPod
 from numaplace.api.turn import WAIT_LABEL
 from numaplace.core.scheduling.batch import GANG_METADATA_KEYS, is_in_gang
 from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
+from numaplace.core.scheduling.marker import needed_plugins
 from numaplace.gate.review import Binding
 from numaplace.util.errors import PeerError, cut
 
@@ -107,7 +108,9 @@ class PendingPod:
 
     - ``for_daemon`` is the JSON that announces the pod to its node's daemon. It is sent unencrypted, so it
       has only the fields that are needed.
-    - ``takes_numa_resources`` says that the pod may get devices, exclusive CPUs or pinned memory.
+    - ``needed_plugins`` are the ``extended_resources``, and the marker even if its limit is 0.
+    - ``takes_numa_resources`` says that the pod needs such a plugin, or may get exclusive CPUs or pinned
+      memory.
     - ``holds_reservation`` says that a denial would do more harm than a rejection by the kubelet, for example
       because the pod has preempted others.
     - ``is_in_gang`` says that other pods can work only once this one runs.
@@ -117,6 +120,7 @@ class PendingPod:
     resource_version: str
     for_daemon: bytes
     extended_resources: frozenset[str]
+    needed_plugins: frozenset[str]
     takes_numa_resources: bool
     holds_reservation: bool
     is_in_gang: bool
@@ -168,6 +172,7 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
     if read is None:
         raise ValueError("it has too many containers or resources")
     extended = frozenset(name for name, amount in read.effective_limits.items() if "/" in name and amount)
+    plugins = needed_plugins(read)
     message = next((one.message for one in status.conditions if one.type == "PodScheduled"), "")
     metadata = {"namespace": known.namespace, "name": known.name, "uid": known.uid}
     for_daemon = {
@@ -181,7 +186,8 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
         resource_version=pod.metadata.resource_version,
         for_daemon=msgspec.json.encode(for_daemon),
         extended_resources=extended,
-        takes_numa_resources=bool(known.guaranteed or extended),
+        needed_plugins=plugins,
+        takes_numa_resources=bool(known.guaranteed or plugins),
         holds_reservation=_holds_reservation(pod, message),
         is_in_gang=is_in_gang(annotations | labels, has_subdomain=bool(spec.subdomain)),
         scheduler=cut(spec.scheduler_name, 253),

@@ -27,3 +27,13 @@ def needs_marker(pod: Pod, container: Container, *, ignored: tuple[str, ...]) ->
     if container.kind is ContainerKind.INIT or MARKER in container.limits:
         return False
     return any(is_aligned(name) for name, amount in container.limits.items() if amount)
+
+
+def needed_plugins(pod: Pod) -> frozenset[ResourceName]:
+    """Return the extended resources whose plugins must be up for the kubelet to admit the pod.
+
+    That includes the marker of a pod that has opted out with a limit of 0, because the kubelet demands a
+    healthy device before it reads the amount (``devicesToAllocate``).
+    """
+    limits = pod.effective_limits
+    return frozenset(name for name, amount in limits.items() if "/" in name and (amount or name == MARKER))

@@ -269,6 +269,14 @@ async def test_a_pod_waits_while_its_resource_is_not_registered(root):
         assert (await turn(served, spec("p"), waitSeconds=0.2))["verdict"] == "unavailable"
 
 
+async def test_a_pod_that_opts_out_of_the_marker_waits_until_it_is_registered(root):
+    site, gate = gpu_site(root), {"serviceAccount": "gate", "marker": True}
+    async with site.serving(wait=False, http=http_anywhere(), gate=gate) as served:
+        opted_out, plain = spec("a", box(devices={MARKER: 0})), spec("b", box(devices={}))
+        assert (await turn(served, opted_out, waitSeconds=0.2))["verdict"] == "unavailable"
+        assert (await turn(served, plain, waitSeconds=0.2))["verdict"] == "allow"
+
+
 async def test_a_daemon_that_exits_waits_for_the_allowed_pod_and_holds_back_the_next(root):
     site = gpu_site(root)
     async with gated(site) as served:
