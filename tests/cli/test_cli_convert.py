@@ -6,8 +6,13 @@ from typing import Any
 
 import pytest
 from cli_runner import Runner
+from doubles.host import FakeHost
+from numaplace.config.load import load_config
+from numaplace.config.schema import HostConfig
+from numaplace.daemon.resources.sources import source_of
 from yaml_text import read_yaml
 
+PORT = "0000:18:00.0"
 CASES = read_yaml((Path(__file__).parent.parent / "cases/config/convert.yaml").read_text(encoding="utf-8"))
 BY_NODE = """
 apiVersion: v1
@@ -32,6 +37,32 @@ def test_a_configuration_of_the_sriov_plugin_becomes_one_of_numaplace(
     ours.write_text(result.out)
     assert Runner()("config", "check", str(ours)).code == 0
     assert json.loads(Runner()("config", "convert", str(file), "-o", "json").out) == read_yaml(result.out)
+
+
+@pytest.mark.parametrize(
+    "selectors",
+    [
+        {"pfNames": ["ens1"]},
+        {"pfNames": ["ens0", "ens1"]},
+        {"rootDevices": [PORT]},
+        {"rootDevices": [PORT], "vendors": ["8086"]},
+        {"pfNames": ["ens1"], "pciAddresses": [PORT]},
+        [{"pfNames": ["ens0#0-3"]}, {"pfNames": ["ens1"]}],
+    ],
+    ids=str,
+)
+def test_a_converted_pool_of_vfs_offers_no_port_that_has_none_yet(selectors, run, tmp_path):
+    host = FakeHost(tmp_path / "host")
+    host.numa_node(0, cpus="0-3", memory_bytes=1 << 30)
+    host.default_route("eno1")
+    host.pf(PORT, "ens1", numa=0, vfs=0)
+    theirs, ours = tmp_path / "theirs.json", tmp_path / "ours.yaml"
+    theirs.write_text(json.dumps({"resourceList": [{"resourceName": "vf", "selectors": selectors}]}))
+    ours.write_text(run("config", "convert", str(theirs)).out)
+    (resource,) = load_config(ours, env={}, flags={}).config.resources
+    roots = HostConfig(sysfs=host.roots.sysfs, devfs=host.roots.devfs, procfs=host.roots.procfs)
+    scan = source_of(resource, roots).scan()
+    assert (scan.devices, [one.id for one in scan.left_out]) == ((), [PORT])
 
 
 def test_one_of_the_operators_nodes_is_chosen_where_they_differ(tmp_path: Path) -> None:
