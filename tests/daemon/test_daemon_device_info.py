@@ -3,6 +3,7 @@
 import json
 import threading
 
+import pytest
 from daemon_site import GPU, VF, until
 from numaplace.adapters.host.sriov.device_info import DeviceInfoFiles
 from numaplace.daemon.resources import sriov_supply
@@ -24,8 +25,11 @@ async def test_an_allocated_vf_has_a_file_that_outlives_the_daemon(site):
     }
 
 
-async def test_the_rdma_device_is_named_and_an_old_file_replaced(site):
+@pytest.mark.parametrize("in_a_namespace", [False, True])
+async def test_the_rdma_device_is_named_and_an_old_file_replaced(site, in_a_namespace):
     (vf,) = site.host.pf("0000:c1:00.0", "ib0", numa=0, vfs=1, rdma=True)
+    if in_a_namespace:
+        site.host.tree.remove(f"{site.host.tree.pci(vf)}/infiniband")
     file = file_of(site, vf)
     file.parent.mkdir()
     file.write_text("old")

@@ -286,10 +286,14 @@ def test_a_renamed_pf_is_known_by_its_new_name_only(host: Any, source: Any) -> N
     assert (len(old.scan().devices), len(new.scan().devices)) == (0, 1)
 
 
-def test_rdma_in_exclusive_mode_stays_selected(host: Any, source: Any) -> None:
+def test_rdma_in_exclusive_mode_stays_selected_with_its_name(host: Any, source: Any) -> None:
+    """The next pod needs the name, also if the daemon has started while the previous pod had the VF."""
     (vf,) = host.pf(PF, "ens1f0", vfs=1, vf_driver="mlx5_core", rdma=True)
+    before = source("sriov", rdma=True).scan()
     host.tree.remove(f"{host.tree.pci(vf)}/infiniband")
-    assert offered(source("sriov", rdma=True).scan()) == [vf]
+    (hidden,) = source("sriov", rdma=True).scan().devices
+    (info,) = hidden.edits.env_json.values()
+    assert (info[vf]["rdma"]["rdma_dev"], (hidden,)) == ("mlx5_0", before.devices)
 
 
 def test_an_unlisted_vf_matches_its_pf_but_no_range(host: Any, source: Any) -> None:

@@ -221,6 +221,7 @@ class FakeHost:
         self.tree.file(f"{base}/infiniband/mlx5_{number}/ports/1/state", "4: ACTIVE")
         verbs = f"{base}/infiniband_verbs/uverbs{number}"
         self.tree.link(f"{verbs}/device", base)
+        self.tree.file(f"{verbs}/ibdev", f"mlx5_{number}")
         self.tree.link(f"sys/class/infiniband_verbs/uverbs{number}", verbs)
         for name in (f"umad{number}", f"issm{number}"):
             self.tree.directory(f"{base}/infiniband_mad/{name}")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from numaplace.adapters.host.files import names_in
 from numaplace.adapters.host.pci import PCI_ADDRESS, PCI_DEVICES
+from numaplace.adapters.host.sriov.function import rdma_devices
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName
 
@@ -54,7 +55,7 @@ class DeviceInfoFiles:
     def _pci(self, device: Device) -> dict[str, str]:
         info: dict[str, str] = {"pci-address": device.id}
         with_rdma = any(node.host_path.startswith("/dev/infiniband/") for node in device.edits.device_nodes)
-        if with_rdma and (names := names_in(self._sysfs / PCI_DEVICES / device.id / "infiniband")):
+        if with_rdma and (names := rdma_devices(f"{self._sysfs}/{PCI_DEVICES}/{device.id}")):
             info["rdma-device"] = ",".join(names)
         return info
 

@@ -105,9 +105,16 @@ def uio_device(function: PciFunction) -> str:
     return next((name for name in names_in(f"{function.path}/uio") if name.startswith("uio")), "")
 
 
-def rdma_devices(function: PciFunction) -> tuple[str, ...]:
-    """Return the names of the function's RDMA devices that are visible in this network namespace."""
-    return names_in(f"{function.path}/infiniband")
+def rdma_devices(path: str) -> tuple[str, ...]:
+    """Return the names of the RDMA devices of the function whose sysfs directory is ``path``.
+
+    In RDMA's exclusive mode, a device vanishes from the directory ``infiniband`` while a pod has it. The next
+    pod needs the name before another scan has seen it return. The function's verbs device shows the name in
+    every namespace (``ibdev_show`` in Linux's uverbs_main.c).
+    """
+    verbs = f"{path}/infiniband_verbs"
+    of_verbs = (read_text(f"{verbs}/{name}/ibdev") for name in names_in(verbs))
+    return names_in(f"{path}/infiniband") or tuple(filter(None, of_verbs))
 
 
 def rdma_nodes(function: PciFunction) -> tuple[str, ...]:
