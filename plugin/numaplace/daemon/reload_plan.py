@@ -84,7 +84,10 @@ def resource_settings_of(config: Config) -> Mapping[ResourceName, ResourceSettin
     settings = placement_settings(config)
     return {
         resource.name: ResourceSettings(
-            settings.for_resource(resource.name), config.rescan_interval_seconds, resource.exclude_topology
+            settings.for_resource(resource.name),
+            config.rescan_interval_seconds,
+            resource.exclude_topology,
+            earlier=tuple(one.name for one in config.resources[:position]),
         )
-        for resource in config.resources
+        for position, resource in enumerate(config.resources)
     }

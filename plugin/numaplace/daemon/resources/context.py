@@ -7,13 +7,13 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.checkpoint import Checkpoint
 from numaplace.adapters.kubelet.directories import DirectoryWatch
-from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.names import DeviceId, Ids, ResourceName
 from numaplace.core.model.podresources import DeviceBlock
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.daemon.node_state import NodeStateHolder
@@ -75,6 +75,8 @@ class ResourceContext:
     - ``on_accepted`` is called after each registration that the kubelet has accepted.
     - ``before_first`` is awaited before a resource's first registration.
     - ``clock`` is monotonic, in seconds.
+    - ``selected`` has the devices that each resource's last scan of the host has found, including those that
+      the resource cannot offer yet.
     """
 
     node_state: NodeStateHolder
@@ -91,12 +93,17 @@ class ResourceContext:
     before_first: Callable[[], Awaitable[None]] | None = None
     variables: Variables | None = None
     kubelet: KubeletFacts | None = None
+    selected: dict[ResourceName, Ids] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
 class ResourceSettings:
-    """The settings that a reload can change while a resource is served."""
+    """The settings that a reload can change while a resource is served.
+
+    ``earlier`` are the resources before this one in the configuration.
+    """
 
     decision: PlacementSettings
     rescan_interval_seconds: float
     exclude_topology: bool = False
+    earlier: tuple[ResourceName, ...] = ()

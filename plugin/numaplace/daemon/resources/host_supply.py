@@ -9,18 +9,17 @@ from __future__ import annotations
 
 import asyncio
 import math
-import re
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from numaplace.adapters.host.hardware_ids import HARDWARE_ID, by_hardware, cards_of_shares
 from numaplace.adapters.host.inventory import Inventory, InventoryChange
-from numaplace.adapters.host.pci import PCI_ADDRESS
 from numaplace.adapters.host.scan import Scan, Source
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.plugin.render import container_response, plugin_options
 from numaplace.core.model.device import Device, combine
-from numaplace.core.model.names import DeviceId, Ids, ResourceName
+from numaplace.core.model.names import NO_IDS, DeviceId, Ids, ResourceName
 from numaplace.core.state.node_state import NodeState
 from numaplace.daemon.resources.change_watch import ChangeWatch
 from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
@@ -46,12 +45,6 @@ RETRY_SECONDS = 1.0
 MAX_REMOVED = 1024
 """How many removed devices are remembered, because the kubelet may be about to allocate one of them."""
 
-_HARDWARE_ID = re.compile(rf"{PCI_ADDRESS.pattern}|GPU-.+")
-"""Matches the ids that name the same hardware under every resource: PCI addresses and GPU UUIDs.
-
-Other ids are not comparable: another plugin's device ``0`` need not be numaplace's device ``0``.
-"""
-
 
 class HostSupply:
     """Implements ``supply.Supply`` with the scans of one source."""
@@ -65,6 +58,7 @@ class HostSupply:
         self._resource = resource
         self._context = context
         self._interval_seconds = settings.rescan_interval_seconds
+        self._earlier = settings.earlier
         self._scanner = HostScanner(source, resource)
         self._changes = ChangeWatch(context.directories)
         self._log = ScanLog(resource, context.metrics, context.log)
@@ -78,8 +72,9 @@ class HostSupply:
         self._stable_inputs: object = None
         """The inputs of the last scan, or ``None`` if they must be processed again.
 
-        The inputs are the scan's result, the version of the node's state, and the vendor plugins' resources.
-        If the next scan has the same inputs, ``rescan`` skips updating the inventory.
+        The inputs are the scan's result, the version of the node's state, the vendor plugins' resources, and
+        the earlier entries' devices. If the next scan has the same inputs, ``rescan`` skips updating the
+        inventory.
         """
         self._seen: Mapping[DeviceId, Device] = {}
         self._harmless_errors: frozenset[str] = frozenset()
@@ -96,6 +91,7 @@ class HostSupply:
 
     def reload(self, settings: ResourceSettings) -> None:
         self._interval_seconds = settings.rescan_interval_seconds
+        self._earlier = settings.earlier
 
     async def run(self, put: PutDevices) -> None:
         """Scan at once, then after each interval or file event, and sooner after an error or a change."""
@@ -106,6 +102,7 @@ class HostSupply:
                 await self.rescan()
                 await self._changes.wait(self._pause_seconds)
         finally:
+            self._context.selected.pop(self._resource, None)
             self._changes.follow(())
             self._scanner.cancel_scan()
 
@@ -123,15 +120,17 @@ class HostSupply:
         else:
             self._changes.follow(result.watch_paths)
             self._log.scanned(result)
-        state = self._context.node_state.now
-        inputs = (result, state.version, frozenset(self._context.external()))
+        if not result.scan.failed:
+            self._context.selected[self._resource] = frozenset(one.id for one in result.scan.devices)
+        state, earlier = self._context.node_state.now, self._selected_earlier()
+        inputs = (result, state.version, frozenset(self._context.external()), earlier)
         if inputs == stable_inputs:
             self._stable_inputs, self._complete = inputs, True
             return
-        scan = result.scan.without(self._owned_elsewhere(state))
+        in_use = await self._held.now(state, known=frozenset(self._inventory.tracked))
+        scan = result.scan.without(self._owned_elsewhere(state, in_use=in_use, earlier=earlier))
         if self._errors_may_hide_devices(result.trouble, scan):
             scan = self._keep_known_add_new(scan)
-        in_use = await self._held.now(state, known=frozenset(self._inventory.tracked))
         scan = self._with_placeholders(scan, state, in_use)
         change = self._inventory.update(
             scan, in_use=in_use, now_seconds=self._context.clock(), never_seen=frozenset(self._never_seen)
@@ -183,22 +182,28 @@ class HostSupply:
         self._retry.reset()
         return usual
 
-    def _owned_elsewhere(self, state: NodeState) -> Mapping[DeviceId, str]:
-        """Return the devices that belong to other resources, each with a reason for the log.
+    def _selected_earlier(self) -> dict[DeviceId, ResourceName]:
+        """Return the devices that the earlier entries of the configuration select, each with the first."""
+        selected = self._context.selected
+        return {key: name for name in reversed(self._earlier) for key in selected.get(name, NO_IDS)}
 
-        The kubelet identifies a device by resource name and id. If two resources offered the same hardware,
-        the kubelet could give that hardware to two pods.
+    def _owned_elsewhere(
+        self, state: NodeState, *, in_use: Ids, earlier: Mapping[DeviceId, ResourceName]
+    ) -> Mapping[DeviceId, str]:
+        """Return the devices that this resource must not offer, each with a reason for the log.
+
+        No hardware may be offered twice (``adapters.host.hardware_ids``). So a device moves between two
+        entries in two steps. For example, a VF is rebound to vfio-pci, and then matches the ``earlier`` entry
+        for DPDK. This resource removes the VF once no pod holds it, and only then can that entry offer it.
         """
-        ours = state.devices.keys() - self._context.external()
-
-        def same_device(key: DeviceId, name: ResourceName) -> bool:
-            return name in ours or _HARDWARE_ID.fullmatch(key) is not None
-
-        held = state.holders(but=self._resource).items()
-        offered = state.owners(but=self._resource).items()
+        scanned = state.devices.keys() - self._context.external()
+        offered = by_hardware(state.owners(but=self._resource), scanned=scanned)
+        held = by_hardware(state.holders(but=self._resource), scanned=scanned)
         return {
-            **{key: f"already offered as {name}" for key, name in offered if same_device(key, name)},
-            **{key: f"held by a pod as {name}" for key, name in held if same_device(key, name)},
+            **{key: f"selected first by {name}" for key, name in earlier.items() if key not in in_use},
+            **{key: f"already offered as {name}" for key, name in offered.items()},
+            **{key: f"held by a pod as {name}" for key, name in held.items()},
+            **{card: f"held by a pod as {share}" for share, card in cards_of_shares(sorted(in_use)).items()},
         }
 
     def _errors_may_hide_devices(self, trouble: Collection[str], scan: Scan) -> bool:
@@ -231,7 +236,7 @@ class HostSupply:
         unseen = tuple(
             held_device(self._resource, id_, state)
             for id_ in sorted(in_use - known)
-            if _HARDWARE_ID.fullmatch(id_)
+            if HARDWARE_ID.fullmatch(id_)
         )
         self._never_seen.update(device.id for device in unseen)
         return replace(scan, devices=(*scan.devices, *unseen)) if unseen else scan
