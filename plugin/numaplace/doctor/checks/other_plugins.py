@@ -15,16 +15,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from numaplace.adapters.host.hardware_ids import cards_of_shares
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.adapters.kubelet.sockets import socket_prefix
 from numaplace.config.accept import accepted
 from numaplace.config.schema import ResourceConfig
 from numaplace.core.model.known_plugin import KnownPlugin
-from numaplace.core.model.names import DeviceId, ResourceName
-from numaplace.core.model.podresources import ids_by_resource
+from numaplace.core.model.names import ResourceName
 from numaplace.core.model.text import listed
 from numaplace.core.model.vendors import plugin_at
-from numaplace.doctor.checks.devices import allocatable_ids
+from numaplace.doctor.checks.offered_devices import allocatable_ids, held_ids
 from numaplace.doctor.facts import Facts, SocketFact
 from numaplace.doctor.findings import Finding
 from numaplace.doctor.vendors import change_for
@@ -91,7 +91,7 @@ def _advice(facts: Facts, resource: ResourceName, owner: KnownPlugin | None = No
 
 
 def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Iterator[Finding]:
-    known = allocatable_ids(facts, resource)
+    known = allocatable_ids(facts).get(resource, set())
     if known and not serving and facts.directory.sockets:
         yield Finding.problem(
             "resource-conflict",
@@ -104,8 +104,11 @@ def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Itera
     fact = facts.scans.get(resource)
     if fact is None or fact.scan.failed:
         return
-    unseen = known - {device.id for device in fact.scan.devices}
-    free = unseen - _held(facts, resource)
+    found = {device.id for device in fact.scan.devices}
+    unseen = known - found
+    free = unseen - held_ids(facts).get(resource, set())
+    # Pods may still hold the time slices of a former plugin. These exist as long as their cards do.
+    gone = unseen - {share for share, card in cards_of_shares(unseen).items() if card in found}
     if free:
         yield Finding.problem(
             "unknown-devices",
@@ -114,20 +117,14 @@ def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Itera
             listed(sorted(free)),
             _ADVICE,
         )
-    elif unseen:
+    elif gone:
         yield Finding.warning(
             "allocated-devices-missing",
             f"{resource}: pods hold devices that no longer exist",
-            listed(sorted(unseen)),
+            listed(sorted(gone)),
             "numaplace keeps a device published while a pod holds it; find out why it disappeared (VFs that "
             "were created again, a card that fell off the bus)",
         )
-
-
-def _held(facts: Facts, resource: ResourceName) -> set[DeviceId]:
-    pods = facts.pod_resources.pods or ()
-    blocks = (block for pod in pods for container in pod.containers for block in container.devices)
-    return ids_by_resource(blocks).get(resource, set())
 
 
 def _leftovers(facts: Facts) -> Iterator[Finding]:
