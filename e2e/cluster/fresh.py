@@ -70,14 +70,22 @@ class Fresh:
             for name in names:
                 node.runtime.tag_image(image, name)
 
-    def deploy(self, operator: Operator, *, host_directory: Path = DEVICE_PLUGINS) -> None:
+    def deploy(
+        self,
+        operator: Operator,
+        *,
+        host_directory: Path = DEVICE_PLUGINS,
+        node_selector: Mapping[str, str] | None = None,
+    ) -> None:
         """Run the operator's plugin on both nodes, which have the same devices, and wait for these."""
         resource = operator.vendor.resource
         devices = [Device(id_, (numa,)) for id_, numa in self.site.node.hardware.devices[resource].items()]
         for node in self.large.values():
             node.install_driver(operator.vendor, devices)
-        self.site.api.create("/api/v1/namespaces", {"metadata": {"name": operator.namespace}})
+        if operator.namespace != "kube-system":
+            self.site.api.create("/api/v1/namespaces", {"metadata": {"name": operator.namespace}})
         daemon_set = _daemon_set(operator, devices, host_directory)
+        daemon_set["spec"]["template"]["spec"]["nodeSelector"] = node_selector
         self.site.api.create(f"/apis/apps/v1/namespaces/{operator.namespace}/daemonsets", daemon_set)
         self.wait_for_devices(resource)
 

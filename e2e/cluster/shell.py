@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.testsite import Site
+from harness.daemon import COMMAND
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
@@ -53,4 +54,5 @@ class Bash:
 
 class Shell(Bash):
     def __init__(self, site: Site, folder: Path) -> None:
-        super().__init__(folder, {"kubectl": site.kubectl_binary, "helm": site.helm.binary}, site.helm.env)
+        programs = {"kubectl": site.kubectl_binary, "helm": site.helm.binary, "numaplace": COMMAND}
+        super().__init__(folder, programs, site.helm.env)
