@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 from doubles.host import INFINIBAND
+from numaplace.adapters.host.sriov.function import rdma_devices
 
 PF = "0000:3b:00.0"
 
@@ -294,6 +295,15 @@ def test_rdma_in_exclusive_mode_stays_selected_with_its_name(host: Any, source: 
     (hidden,) = source("sriov", rdma=True).scan().devices
     (info,) = hidden.edits.env_json.values()
     assert (info[vf]["rdma"]["rdma_dev"], (hidden,)) == ("mlx5_0", before.devices)
+
+
+def test_an_rdma_name_that_the_verbs_device_does_not_show(host: Any) -> None:
+    """The kernel refuses the read of ``ibdev`` while it removes the RDMA device."""
+    (vf,) = host.pf(PF, "ens1f0", vfs=1, vf_driver="mlx5_core", rdma=True)
+    host.tree.remove(f"{host.tree.pci(vf)}/infiniband_verbs/uverbs0/ibdev")
+    assert rdma_devices(str(host.tree.path(host.tree.pci(vf)))) == ("mlx5_0",)
+    host.tree.remove(f"{host.tree.pci(vf)}/infiniband")
+    assert rdma_devices(str(host.tree.path(host.tree.pci(vf)))) == ()
 
 
 def test_an_unlisted_vf_matches_its_pf_but_no_range(host: Any, source: Any) -> None:
