@@ -20,7 +20,9 @@ ROWS = {
     "running_gate": (f"{_RUNNING} with the gate, beside no numaplace: p50", 1.2),
     "admission_webhook": (f"{_ADMISSION} with a webhook that allows at once, beside no numaplace: p50", None),
     "running_webhook": (f"{_RUNNING} with a webhook that allows at once, beside no numaplace: p50", None),
-    "churn": ("a pod's creation to its binding in churn, beside no webhook: p90", 3.0),
+    # A few bursts decide a p90, so only the CPU time can show a regression.
+    "churn": ("a pod's creation to its binding in churn, beside no webhook: p90", None),
+    "churn_cpu": ("the CPU time of daemon and gate for a pod in churn, beside no webhook", 2.2),
     "ordinary_gate": ("600 ordinary pods without a rate limit, beside no webhook", None),
     "ordinary_webhook": ("600 ordinary pods with a Go webhook that allows at once, beside no webhook", None),
     "stock": ("300 ordinary pods with the stock scheduler, beside no webhook", 1.1),

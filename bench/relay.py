@@ -24,9 +24,9 @@ from bench.stats import Row, middle_round
 from tests.doubles.host import FakeHost
 
 RESOURCE = "example.com/gpu"
-MAX_RATIO = 1.45
-MAX_LIST_RATIOS = {50: 3.0, 99: 3.0}
-"""By percentile."""
+MAX_RATIOS = {50: 1.45, 99: None}
+MAX_LIST_RATIOS = {50: 3.0, 99: None}
+"""By percentile. A p99 follows the machine's other work: it differs by half between runs of one commit."""
 ROUNDS = 5
 WARM_UP = 100
 ORDERS = tuple(permutations(("direct", "hop", "relay")))
@@ -54,9 +54,9 @@ def measure_relay(folder: Path, *, calls: int) -> Iterator[Row]:
             _added(peers, turn=0)
         samples = [_added(peers, turn=turn) for turn in range(calls)]
         ours, bare = [one[0] for one in samples], [one[1] for one in samples]
-        for percent in (50, 99):
+        for percent, max_ratio in MAX_RATIOS.items():
             name = f"Allocate through the relay, added to a vendor's, beside a bare hop: p{percent}"
-            yield Row(name, "ms", *middle_round(ours, bare, percent, rounds=ROUNDS), max_ratio=MAX_RATIO)
+            yield Row(name, "ms", *middle_round(ours, bare, percent, rounds=ROUNDS), max_ratio=max_ratio)
         # What the calls above have left in this process would be searched while a list is waited for.
         gc.collect()
         gc.freeze()

@@ -112,11 +112,20 @@ def _churn(cluster: GatedCluster) -> tuple[list[float], list[str]]:
 def test_churn(gated: GatedCluster) -> None:
     """The daemon compares each admitted pod with its plan, and test_gate.py the plans with the KEP."""
     worker, alone, seconds = gated.workers[0], [], []
+    cpu_ms = cpu_ms_alone = 0.0
+
+    def used_ms() -> float:
+        return sum(one.cpu_ms for one in (worker.daemon.process, *gated.replicas))
+
     for _ in range(PAIRS):
         with gated.without_webhook():
+            began_ms = used_ms()
             alone += _churn(gated)[0]
+            cpu_ms_alone += used_ms() - began_ms
         before = worker.metric("turn_requests_total"), worker.metric("turns_total")
+        began_ms = used_ms()
         times, rejected = _churn(gated)
+        cpu_ms += used_ms() - began_ms
         seconds += times
         requests = worker.metric("turn_requests_total") - before[0]
         ends = worker.metric("turns_total") - before[1]
@@ -131,6 +140,7 @@ def test_churn(gated: GatedCluster) -> None:
         assert missed <= len(times) / 20
     p90, p90_alone = (1000 * sorted(times)[len(times) * 9 // 10] for times in (seconds, alone))
     print(f"figure churn: {p90:.1f} ms (alone {p90_alone:.1f})")
+    print(f"figure churn_cpu: {cpu_ms / len(seconds):.1f} ms (alone {cpu_ms_alone / len(alone):.1f})")
 
 
 _FOLLOWED = ("steered", "nothing-to-gain", "checked")

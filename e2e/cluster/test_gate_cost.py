@@ -219,18 +219,13 @@ def test_a_throttled_api_server_fails_no_pod(gated: GatedCluster, scheduler: Pro
 
 def _kubelet_ms(cluster: GatedCluster, worker: Worker) -> float:
     """Return the kubelet's CPU time from one pod's creation until it has its CPUs."""
-
-    def used_ms() -> float:
-        threads = Path(f"/proc/{worker.kubelet.process.pid}/task").glob("*/schedstat")
-        return sum(int(one.read_text().split()[0]) for one in threads) / 1e6
-
     state = Path(worker.kubelet.paths["devicePluginDirectory"]).with_name("cpu_manager_state")
     pod = Pod.of(unique("timed"), {"cpu": 1, "memory": "128Mi", MARKER: 1}).manifest()
     pod["spec"]["nodeSelector"] = {"kubernetes.io/hostname": worker.name}
-    running, before = cluster.phases()["Running"], used_ms()
+    running, before = cluster.phases()["Running"], worker.kubelet.process.cpu_ms
     uid = cluster.api.create(PODS, pod)["metadata"]["uid"]
     until(lambda: uid in state.read_text(), "the admission", every_seconds=0.005, limit_seconds=120)
-    used = used_ms() - before
+    used = worker.kubelet.process.cpu_ms - before
     cluster.wait_running(running + 1)
     return used
 

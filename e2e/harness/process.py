@@ -6,6 +6,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -36,6 +37,11 @@ class Process:
     def exit_code(self) -> int | None:
         """None while it runs; minus the signal's number if a signal ended it."""
         return self._popen.poll()
+
+    @property
+    def cpu_ms(self) -> float:
+        """The CPU time of all its threads so far. The clock's id is that of ``clock_getcpuclockid``."""
+        return 1000 * time.clock_gettime(~self.pid << 3 | 2)
 
     def signal(self, number: signal.Signals) -> None:
         self._popen.send_signal(number)
