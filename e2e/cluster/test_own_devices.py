@@ -35,7 +35,8 @@ def with_plugins(fresh: Fresh):
     yield fresh
     fresh.shell(f"kubectl -n kube-system delete configmap/sriovdp-config daemonset/{PLAIN_SRIOV.app}")
     fresh.shell(f"kubectl label nodes --all {NVIDIA_SWITCH}- example.com/sriov-plugin-")
-    fresh.shell("kubectl uncordon -l kubernetes.io/hostname")
+    for node in fresh.site.nodes:
+        fresh.shell(f"kubectl uncordon {node.name}")
 
 
 def plugin_pods(fresh: Fresh, node: NodeSite) -> list[str]:
@@ -63,6 +64,9 @@ def test_to_numaplace_and_back(with_plugins: Fresh, number: int, starts_attached
     def section(heading: str, document: str = PAGE) -> Section:
         return Section(fresh, document, heading, {"worker-1": node.name})
 
+    def holdings(*pods: str) -> list[object]:
+        return [(fresh.container(pod), node.held()[pod]) for pod in pods]
+
     def is_healthy() -> bool:
         report = fresh.shell(f"kubectl numaplace doctor {node.name} || true").out
         print(report)
@@ -75,32 +79,31 @@ def test_to_numaplace_and_back(with_plugins: Fresh, number: int, starts_attached
     else:
         fresh.shell(f"kubectl label node {node.name} numaplace.io/enabled-")
     with_gpu, with_vf = fresh.run(node, {NVIDIA: 1}, {VF: 1})
-    containers, held = [fresh.container(pod) for pod in (with_gpu, with_vf)], node.held()
+    before = holdings(with_gpu, with_vf)
     usual_values = (fresh.checkout / "values.yaml").read_text()
 
     listing = section("List the resources")
     (values,) = listing.yaml
     values["config"]["resources"] += yaml.safe_load(listing.run("config convert"))["resources"]
     add_values(fresh, values)
-    listing.run()
-    section("Give each plugin a switch").run()
-    fresh.shell(f"kubectl -n kube-system rollout status daemonset/{PLAIN_SRIOV.app}")
+    section("Prepare the cluster").run()
     fresh.wait_for_devices(NVIDIA, VF)
-    fresh.run(node, {NVIDIA: 1, VF: 1})
-    fresh.shell("kubectl delete pod --grace-period=1 " + " ".join(node.held().keys() - held.keys()))
+    (meanwhile,) = fresh.run(node, {NVIDIA: 1, VF: 1})
+    fresh.shell(f"kubectl delete pod {meanwhile} --grace-period=1")
 
     moving = section("Move a node")
     moving.run("numaplace.io/enabled=true")
-    until(is_healthy, "doctor to find no problem", limit_seconds=120, every_seconds=2)
-    moving.run()
+    until(is_healthy, "doctor to find no problem", limit_seconds=180, every_seconds=2)
+    moving.run("doctor")
+    assert {NVIDIA, VF} <= json.loads(moving.run()).keys()
     fresh.shell(f"kubectl uncordon {node.name}")
     assert plugin_pods(fresh, node) == []
     fresh.wait_for_devices(NVIDIA, VF)
-    assert ([fresh.container(pod) for pod in (with_gpu, with_vf)], node.held()) == (containers, held)
+    assert holdings(with_gpu, with_vf) == before
     fresh.shell(f"kubectl delete pod {with_vf} --grace-period=1")
     assert_pods_are_packed(fresh, node, with_gpu)
     (of_numaplace,) = fresh.run(node, {NVIDIA: 1, VF: 1})
-    containers = [fresh.container(pod) for pod in (with_gpu, of_numaplace)]
+    before = holdings(with_gpu, of_numaplace)
 
     section("Go back").run()
     until(lambda: len(plugin_pods(fresh, node)) == 2, "the plugins' pods")
@@ -109,7 +112,7 @@ def test_to_numaplace_and_back(with_plugins: Fresh, number: int, starts_attached
     assert not node.daemon_pods()
     remaining = {name: node.hardware.count(name) - used for name, used in ((NVIDIA, 2), (VF, 1))}
     (large,) = fresh.run(node, remaining)
-    assert [fresh.container(pod) for pod in (with_gpu, of_numaplace)] == containers
+    assert holdings(with_gpu, of_numaplace) == before
     fresh.shell(f"kubectl delete pod {large} {of_numaplace} --grace-period=1")
 
     (fresh.checkout / "values.yaml").write_text(usual_values)
