@@ -1,5 +1,6 @@
 # Measures the bandwidth of an all-reduce between two nodes, without and with bind-rank (docs/ranks.md).
-# It has not run on real GPUs. Change the image, the resources and the network to those of your training jobs.
+# No test runs this Job, and it has not run on GPUs. Its command has run on CPUs, with PyTorch 2.13 and gloo.
+# Change the image, the resources and the network to those of your training jobs.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -10,6 +10,6 @@ resources:
     gpu: {vendor: nvidia}
     strategy: most-allocated
   - name: example.com/widget
-    declared: {file: /etc/numaplace/widgets.yaml}
+    declared: {file: /etc/numaplace/widgets.yaml} # copy the example of that name
 kubelet:
   configFile: /var/lib/kubelet/config.yaml # who chooses the NUMA nodes; this is kubeadm's path

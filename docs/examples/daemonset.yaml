@@ -1,7 +1,9 @@
 # numaplace as a DaemonSet, by hand. Before `kubectl apply`:
 # 1. build an image (README.md) and put its name below,
 # 2. write your resources into the ConfigMap,
-# 3. adapt the volumes to your sources (see "Host paths" in docs/security.md).
+# 3. adapt the volumes to your sources (see "Host paths" in docs/security.md),
+# 4. on nodes with SELinux, give the container a type (see "SELinux" there).
+# The daemon has no access to the API server, so it sends no Events. Restart its pods after you change the ConfigMap.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -19,7 +21,9 @@ data:
     strategy: most-allocated
     resources:
       - name: intel.com/sriov_vf
-        sriov: {pfNames: [ens1f0, ens2f0]}
+        sriov:
+          pfNames: [ens1f0, ens2f0]
+          wholeCards: false # otherwise a port is offered itself while it has no VFs
       - name: nvidia.com/gpu
         gpu: {vendor: nvidia}
     host:

@@ -1,3 +1,4 @@
+# No test runs this, and it has not run on OpenShift. It is checked only against its CRD and the chart's copy.
 # What numaplace's pods need on OpenShift, for the service account "numaplace" in the namespace "numaplace".
 apiVersion: security.openshift.io/v1
 kind: SecurityContextConstraints
