@@ -1,7 +1,7 @@
 """Every shell command in the documents for users is known: run here, by another test, or on a real cluster.
 
 ``cases/docs/commands.yaml`` says for each how that is known. A command that is not in it fails, and one that
-no document has any more does, too.
+no document has any more does, too. ``cases/docs/examples.yaml`` does the same for the example files.
 """
 
 from __future__ import annotations
@@ -27,6 +27,8 @@ TABLE: list[dict[str, Any]] = read_yaml((ROOT / "tests/cases/docs/commands.yaml"
 KNOWN = {row["command"]: row for row in TABLE}
 SHOWN = {command: document for document in DOCUMENTS for command in commands(document)}
 EXCERPTS = [pair for document in DOCUMENTS for pair in excerpts(document)]
+EXAMPLES = ROOT / "docs/examples"
+EXAMPLE_TESTS: dict[str, str] = read_yaml((ROOT / "tests/cases/docs/examples.yaml").read_text())
 _NUMAPLACE_CALL = re.compile(r"(?:^|\| |\$\(|-- |/bin/)numaplace ([a-z][^|>)]*)")
 
 
@@ -91,6 +93,20 @@ def test_how_a_command_is_known_to_work(row: dict[str, Any]) -> None:
     assert len(proofs) == 1
     (proof,) = proofs
     PROOFS[proof](row[proof])
+
+
+@pytest.mark.parametrize("example", sorted(EXAMPLES.iterdir()), ids=lambda path: path.name)
+def test_an_example_has_a_test_or_says_that_it_has_none(example: Path) -> None:
+    has_test = any(example.match(pattern) for pattern in EXAMPLE_TESTS)
+    first_lines = example.read_text().splitlines()[:3] if example.is_file() else []
+    says_so = any("No test runs" in line for line in first_lines)
+    assert has_test != says_so, 'add a row to tests/cases/docs/examples.yaml, or "No test runs" to the file'
+
+
+@pytest.mark.parametrize("pattern", EXAMPLE_TESTS)
+def test_the_example_and_the_test_of_a_row_exist(pattern: str) -> None:
+    assert list(EXAMPLES.glob(pattern))
+    by_test(EXAMPLE_TESTS[pattern])
 
 
 def test_numaplace_accepts_the_arguments_of_every_command() -> None:

@@ -93,6 +93,21 @@ def test_daemonset_mounts_what_its_configuration_names(
     assert writable == [kubelet.device_plugin_directory, host.device_info_directory]
 
 
+def test_daemonset_offers_no_port_in_place_of_its_vfs(manifests: dict[str, dict[str, Any]]) -> None:
+    resources = read_yaml(manifests["ConfigMap"]["data"]["config.yaml"])["resources"]
+    assert [one["sriov"].get("wholeCards") for one in resources if "sriov" in one] == [False]
+
+
+def test_values_name_the_socket_of_each_relayed_example_resource() -> None:
+    """numaplace knows no plugin of example.com, so a goal cannot attach to it otherwise."""
+    blocks = [block for document in DOCUMENTS for block in _FENCE.findall(document.read_text())]
+    configs = [read_yaml(text)["config"] for _, text in blocks if text.startswith("config:")]
+    resources = [one for config in configs for one in config.get("resources", ())]
+    relays = [one["relay"] for one in resources if "relay" in one and one["name"].startswith("example.com/")]
+    assert relays
+    assert [relay for relay in relays if "socket" not in relay] == []
+
+
 def test_daemonset_is_restricted_and_mounts_folders_only(manifests: dict[str, dict[str, Any]]) -> None:
     pod = manifests["DaemonSet"]["spec"]["template"]["spec"]
     (container,) = pod["containers"]
