@@ -14,7 +14,6 @@ import jsonschema
 import yaml
 from api_schemas import apart
 from numaplace.config.load import Loaded, load_config
-from yaml_text import read_all_yaml
 
 ROOT = Path(__file__).parents[2]
 CHART = ROOT / "charts/numaplace"
@@ -50,11 +49,23 @@ def template(values: Path, *arguments: str, release: str = "np") -> str:
     return helm("template", release, str(CHART), "--namespace", "numa", "--values", str(values), *arguments)
 
 
+class _StrictLoader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
+    """Rejects a repeated key, as Kustomize and Flux do. Helm and PyYAML take the last one."""
+
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
+        seen = set()
+        for key, _ in node.value:
+            if key.value in seen:
+                raise yaml.MarkedYAMLError(problem=f"duplicate key {key.value}", problem_mark=key.start_mark)
+            seen.add(key.value)
+        return super().construct_mapping(node, deep)
+
+
 class Rendered:
     """The manifests of one rendering, by kind and name."""
 
     def __init__(self, text: str) -> None:
-        self.manifests: list[Manifest] = [one for one in read_all_yaml(text) if one]
+        self.manifests: list[Manifest] = [one for one in yaml.load_all(text, _StrictLoader) if one]
 
     def of(self, kind: str) -> dict[str, Manifest]:
         return {one["metadata"]["name"]: one for one in self.manifests if one["kind"] == kind}

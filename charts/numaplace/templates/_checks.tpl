@@ -195,7 +195,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- $labels = append $labels $label }}
 {{- range $key, $value := .nodeLabel }}
-{{- if hasKey $.Values.nodeSelector $key }}
+{{- if hasKey ($.Values.nodeSelector | default dict) $key }}
 - {{ $place }}.nodeLabel: {{ $key }} is also in nodeSelector, which applies to all nodes. Remove it from nodeSelector.
 {{- end }}
 {{- end }}
@@ -221,7 +221,7 @@ are the daemon's own (numaplace.config): here they fail the installation instead
 {{- end }}
 {{- end }}
 {{- range $name, $content := .Values.numaFiles }}
-{{- if hasKey $.Values.declaredFiles $name }}
+{{- if hasKey ($.Values.declaredFiles | default dict) $name }}
 - numaFiles: {{ $name }} is also in declaredFiles, and both are in /etc/numaplace. Choose another name.
 {{- end }}
 {{- end }}

@@ -59,7 +59,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{- define "numaplace.gate.labels" -}}
-{{- merge (include "numaplace.gate.selectorLabels" . | fromYaml) (include "numaplace.labels" . | fromYaml) | toYaml -}}
+{{- include "numaplace.labelsWith" (list . (include "numaplace.gate.selectorLabels" . | fromYaml)) -}}
 {{- end -}}
 
 {{/* The metadata of the gate's objects in the release's namespace: (list ROOT SUFFIX). */}}
@@ -75,15 +75,6 @@ labels:
 name: {{ include "numaplace.gate.clusterName" . | quote }}
 labels:
   {{- include "numaplace.gate.labels" . | nindent 2 }}
-{{- end -}}
-
-{{/* For the gate's and the daemons' pods. Behind a mesh's sidecar, a daemon cannot tell who its clients are. */}}
-{{- define "numaplace.podLabels" -}}
-{{- merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) (dict "sidecar.istio.io/inject" "false") | toYaml -}}
-{{- end -}}
-
-{{- define "numaplace.podAnnotations" -}}
-{{- merge (dict) (.Values.podAnnotations | default dict) (dict "linkerd.io/inject" "disabled") | toYaml -}}
 {{- end -}}
 
 {{/* "true" if the gate creates its certificate itself, else nothing. */}}

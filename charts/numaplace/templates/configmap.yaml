@@ -6,8 +6,7 @@ metadata:
   name: {{ .name | quote }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
-    {{- include "numaplace.labels" $ | nindent 4 }}
-    app.kubernetes.io/component: {{ .component | quote }}
+    {{- include "numaplace.labelsWith" (list $ (dict "app.kubernetes.io/component" .component)) | nindent 4 }}
   {{- /* Argo CD and helm template show no notes. Without a goal, installations render as before. */}}
   {{- with and $.Values.goal (include "numaplace.warnings" $ | trim) }}
   annotations:

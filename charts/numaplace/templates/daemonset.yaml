@@ -2,6 +2,8 @@
 {{- range include "numaplace.daemonSets" . | fromJsonArray }}
 {{- $port := include "numaplace.port" .config }}
 {{- $mounts := include "numaplace.mounts" (list $ .config) | fromJsonArray }}
+{{- $selector := include "numaplace.componentSelectorLabels" (list $ .component) }}
+{{- $checksum := include "numaplace.files" (dict "root" $ "config" .config) | sha256sum }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -9,8 +11,7 @@ metadata:
   name: {{ .name | quote }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
-    {{- include "numaplace.labels" $ | nindent 4 }}
-    app.kubernetes.io/component: {{ .component | quote }}
+    {{- include "numaplace.labelsWith" (list $ (dict "app.kubernetes.io/component" .component)) | nindent 4 }}
   {{- with $.Values.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -21,8 +22,7 @@ spec:
   {{- end }}
   selector:
     matchLabels:
-      {{- include "numaplace.selectorLabels" $ | nindent 6 }}
-      app.kubernetes.io/component: {{ .component | quote }}
+      {{- $selector | nindent 6 }}
   {{- $strategy := include "numaplace.updateStrategy" (list $ .config) | fromJson }}
   {{- if and (not $port) (include "numaplace.nonZero" ($strategy.rollingUpdate).maxSurge) }}
   # There is no readiness probe: the old daemon has to run until the new one has started.
@@ -33,12 +33,9 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: {{ include "numaplace.files" (dict "root" $ "config" .config) | sha256sum | quote }}
-        {{- include "numaplace.podAnnotations" $ | nindent 8 }}
+        {{- include "numaplace.podAnnotations" (list $ (dict "checksum/config" $checksum)) | nindent 8 }}
       labels:
-        {{- include "numaplace.podLabels" $ | nindent 8 }}
-        {{- include "numaplace.selectorLabels" $ | nindent 8 }}
-        app.kubernetes.io/component: {{ .component | quote }}
+        {{- include "numaplace.podLabels" (list $ (fromYaml $selector)) | nindent 8 }}
     spec:
       serviceAccountName: {{ include "numaplace.serviceAccountName" $ | quote }}
       automountServiceAccountToken: {{ include "numaplace.cluster" .config | eq "true" }}
@@ -54,7 +51,7 @@ spec:
       runtimeClassName: {{ . | quote }}
       {{- end }}
       terminationGracePeriodSeconds: {{ $.Values.terminationGracePeriodSeconds }}
-      {{- with merge (dict) .nodeLabel $.Values.nodeSelector }}
+      {{- with merge (dict) .nodeLabel ($.Values.nodeSelector | default dict) }}
       {{- if and $.Release.IsUpgrade (eq (toString $.Values.nodeLabel) "auto") (not (include "numaplace.installed" $ | fromJson)) (hasKey . "numaplace.io/enabled") }}
       # WARNING: Helm saw no installed DaemonSet. If one runs on nodes without numaplace.io/enabled, set nodeLabel to "".
       {{- end }}

@@ -6,8 +6,7 @@ metadata:
   name: {{ printf "%s-dashboard" (include "numaplace.fullname" $) | quote }}
   namespace: {{ .namespace | default $.Release.Namespace | quote }}
   labels:
-    {{- include "numaplace.labels" $ | nindent 4 }}
-    {{- toYaml .labels | nindent 4 }}
+    {{- include "numaplace.labelsWith" (list $ .labels) | nindent 4 }}
   {{- with .annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

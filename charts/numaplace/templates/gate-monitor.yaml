@@ -1,4 +1,5 @@
 {{- if include "numaplace.gate.enabled" . }}
+{{- /* With `merge`, a monitor's own label wins unless it is empty. */}}
 {{- $labels := include "numaplace.gate.labels" . | fromYaml }}
 {{- if .Values.podMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1

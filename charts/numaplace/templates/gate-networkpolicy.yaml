@@ -12,7 +12,7 @@ spec:
     - ports:
         - port: webhook
           protocol: TCP
-      {{- with .Values.gate.ingressFrom }}
+      {{- with (.Values.gate).ingressFrom }}
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}

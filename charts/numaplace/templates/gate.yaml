@@ -20,9 +20,9 @@ spec:
   template:
     metadata:
       annotations:
-        {{- include "numaplace.podAnnotations" . | nindent 8 }}
+        {{- include "numaplace.podAnnotations" (list . dict) | nindent 8 }}
       labels:
-        {{- merge (include "numaplace.gate.selectorLabels" . | fromYaml) (include "numaplace.podLabels" . | fromYaml) | toYaml | nindent 8 }}
+        {{- include "numaplace.podLabels" (list . (include "numaplace.gate.selectorLabels" . | fromYaml)) | nindent 8 }}
     spec:
       serviceAccountName: {{ $name | quote }}
       automountServiceAccountToken: true

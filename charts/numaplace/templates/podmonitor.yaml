@@ -5,10 +5,7 @@ metadata:
   name: {{ include "numaplace.fullname" . | quote }}
   namespace: {{ include "numaplace.podMonitor.namespace" . | quote }}
   labels:
-    {{- include "numaplace.labels" . | nindent 4 }}
-    {{- with .Values.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "numaplace.labelsWith" (list . .Values.podMonitor.labels) | nindent 4 }}
 spec:
   {{- with .Values.podMonitor.namespace }}
   namespaceSelector:

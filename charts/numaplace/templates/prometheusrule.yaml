@@ -3,7 +3,7 @@
 {{- $rules := list }}
 {{- range include "numaplace.alerts" $ | fromYamlArray }}
 {{- if not (has .alert $.Values.prometheusRule.disabled) }}
-{{- $added := dict "labels" $.Values.prometheusRule.alertLabels }}
+{{- $added := dict "labels" ($.Values.prometheusRule.alertLabels | default dict) }}
 {{- if $.Values.prometheusRule.runbookUrl }}
 {{- $runbook := printf "%s#%s" (trimSuffix "/" $.Values.prometheusRule.runbookUrl) (lower .alert) }}
 {{- $_ := set $added "annotations" (dict "runbook_url" $runbook) }}
@@ -17,10 +17,7 @@ metadata:
   name: {{ include "numaplace.fullname" $ | quote }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
-    {{- include "numaplace.labels" $ | nindent 4 }}
-    {{- with .labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "numaplace.labelsWith" (list $ .labels) | nindent 4 }}
 spec:
   groups:
     - name: numaplace

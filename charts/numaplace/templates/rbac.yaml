@@ -29,7 +29,7 @@ rules:
   - apiGroups: [resource.k8s.io]
     resources: [resourceclaims]
     verbs: [get]
-  {{- if and (include "numaplace.gate.enabled" .) .Values.gate.hostNetwork }}
+  {{- if and (include "numaplace.gate.enabled" .) (.Values.gate).hostNetwork }}
   # A gate on the host network is recognised by its token.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]

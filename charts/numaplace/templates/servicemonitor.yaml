@@ -1,12 +1,12 @@
 {{- if .Values.serviceMonitor.enabled }}
+{{- $selector := include "numaplace.componentSelectorLabels" (list . "metrics") }}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "numaplace.metricsName" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "numaplace.labels" . | nindent 4 }}
-    app.kubernetes.io/component: metrics
+    {{- include "numaplace.labelsWith" (list . (fromYaml $selector)) | nindent 4 }}
 spec:
   clusterIP: None
   # A daemon that is not ready must stay visible.
@@ -26,15 +26,11 @@ metadata:
   name: {{ include "numaplace.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "numaplace.labels" . | nindent 4 }}
-    {{- with .Values.serviceMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "numaplace.labelsWith" (list . .Values.serviceMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:
-      {{- include "numaplace.selectorLabels" . | nindent 6 }}
-      app.kubernetes.io/component: metrics
+      {{- $selector | nindent 6 }}
   endpoints:
     - {{- include "numaplace.endpoint" .Values.serviceMonitor | nindent 6 }}
 {{- end }}
