@@ -26,7 +26,7 @@ openshift: null
 #     nri: {mode: exclusive}          # numaplace pins CPUs
 #     resources:                      # instead of the vendors' plugins
 #       - name: intel.com/sriov_vf
-#         sriov: {pfNames: [ens1f0, ens2f0]}
+#         sriov: {pfNames: [ens1f0, ens2f0], wholeCards: false}
 #       - name: nvidia.com/gpu
 #         gpu: {vendor: nvidia}
 config:
