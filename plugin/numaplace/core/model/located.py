@@ -9,9 +9,9 @@ known, so its devices are guessed to be GPUs. Milliseconds later, the daemon has
 (``adapters.host.classify``) and knows that they are NICs. A guess may break a tie, but must not be published
 as a fact.
 
-A *bridge* is a set of GPUs that NVLink connects directly, and an XGMI *hive* is the same for AMD's GPUs. A
-*share* is a device that stands for a part of a card, such as a time slice (``core.model.sharing``). A
-*ticket* is a device that gives access to all cards of its resource, as with the RDMA shared plugin.
+An XGMI *hive* is for AMD's GPUs what an NVLink bridge (``core.model.bridges``) is for NVIDIA's. A *share* is
+a device that stands for a part of a card, such as a time slice (``core.model.sharing``). A *ticket* is a
+device that gives access to all cards of its resource, as with the RDMA shared plugin.
 """
 
 from __future__ import annotations
@@ -55,7 +55,10 @@ resource's name suggests a NIC.
 
 
 class Port(NamedTuple):
-    """Devices that share a link: the VFs of a PF, or the shares of a GPU. ``mask`` has their NUMA nodes."""
+    """A *port* is a group of devices that share one link: the VFs of a PF, or the shares of a GPU.
+
+    ``mask`` has their NUMA nodes.
+    """
 
     site: Site
     name: str

@@ -8,8 +8,7 @@
 - A *mask* is a set of NUMA nodes, with one bit for each. Its *width* is their number.
 - *Partners* are resources whose devices should be near each other, usually GPUs and NICs. The GPUs *lead*:
   they decide the NUMA nodes. The NICs *follow* them.
-- A *port* is a group of devices with one link, such as the VFs of a PF. A *site* is a position in the PCI
-  tree.
+- A *site* is a position in the PCI tree. ``core.model.located.Port`` defines a *port*.
 
 For example, a node uses ``most-allocated``. Each of its four PCIe switches has a GPU, and a NIC with two VFs.
 The devices in brackets are in use:

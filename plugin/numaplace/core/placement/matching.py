@@ -6,7 +6,7 @@ together. Trying all sets would take too long for an admission. This module uses
 - An *area* is a node of the tree. From the widest to the narrowest, the areas are: groups of near NUMA nodes,
   NUMA node, host bridge, root port, switch, card. A *pair* is a chosen GPU and a chosen NIC in the same area.
   An area with 2 chosen GPUs and 3 chosen NICs has 2 pairs.
-- A *port* is a group of devices with one link: the VFs of a PF, or the time slices or partitions of a GPU.
+- ``core.model.located.Port`` defines a *port*.
 - A *network* is a set of NIC ports from which the container gets some devices. It is usually the ports of one
   resource.
 - The *worth* of a choice is one integer with a digit for each criterion in ``_CRITERIA``, the most important

@@ -10,9 +10,8 @@ first (see the module ``preference``):
    The devices also come from few groups.
 4. The device that has been free for the longest time is taken.
 
-A *group* is a PF with its VFs, or a GPU with its partitions. A *port* is a group together with its position
-in the PCI tree. A *pool* is a set of available devices. The *partners* of GPUs are NICs, and the partners of
-NICs are GPUs.
+A *group* is a PF with its VFs, or a GPU with its partitions. ``core.model.located.Port`` defines a *port*. A
+*pool* is a set of available devices. The *partners* of GPUs are NICs, and the partners of NICs are GPUs.
 """
 
 from __future__ import annotations

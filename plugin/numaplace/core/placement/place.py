@@ -13,8 +13,9 @@ devices depends on their role among their partners (``partners``):
 - *Followers*, usually NICs, are chosen near their leaders, and may come from any NUMA node. The chosen NUMA
   nodes only decide between NICs that are equally near.
 
-A *bridge* is a set of GPUs that NVLink connects directly. A *port* is a group of devices with one link, such
-as the VFs of a PF. The *snapshot* is the node's allocation state (``core.state.snapshot``).
+``core.model.bridges`` defines an *NVLink bridge*, which is unrelated to a PCI host bridge.
+``core.model.located.Port`` defines a *port*. The *snapshot* is the node's allocation state
+(``core.state.snapshot``).
 """
 
 from __future__ import annotations
@@ -356,9 +357,9 @@ class _Placer:
 
     def _are_equally_near(self, devices: Ids, networks: Sequence[Network]) -> bool:
         """Return whether the devices, which share a NUMA node, are all equally near to each partner."""
-        bridges = {use.port.site[Level.PHB] for network in networks for use in network.port_uses} - {""}
+        host_bridges = {use.port.site[Level.PHB] for network in networks for use in network.port_uses} - {""}
         sites = {port.site for port in self._located.by_port(devices)}
-        return len(sites) < 2 or bridges.isdisjoint(site[Level.PHB] for site in sites)
+        return len(sites) < 2 or host_bridges.isdisjoint(site[Level.PHB] for site in sites)
 
 
 class _Scorer:

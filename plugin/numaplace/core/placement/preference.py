@@ -11,8 +11,8 @@ node. For these NICs, the criteria for NUMA nodes only break the remaining ties.
 
 The *strategy* is a setting: ``most-allocated`` packs devices, and ``least-allocated`` spreads them.
 
-A *pair* is a GPU with a NIC, and a *port* is a NIC's link, which all VFs of a PF share. ``together`` and
-``matching`` compare in the order of this enumeration. Each entry names its module.
+``matching`` defines a *pair*, and ``core.model.located.Port`` a *port*. ``together`` and ``matching`` compare
+in the order of this enumeration. Each entry names its module.
 """
 
 from __future__ import annotations

@@ -6,8 +6,7 @@ by the absolute PCI distance would instead blame every pod on a machine whose NI
 or that has fewer NICs than GPUs.
 
 - A *team* is a pod's containers whose GPUs and NICs work together. It is usually a single container.
-- A *port* is a NIC's link, which all VFs of a PF share. The class ``Port`` also represents a GPU, together
-  with all its time slices or partitions.
+- ``core.model.located.Port`` defines a *port*.
 - A NIC is *near* a GPU if the machine has no nearer NIC among the resources that the team requested.
 - A *rail* is a resource with a single card, such as ``rail0``. That card has no competitor in its own
   resource, so it would always count as near. It is therefore compared with the cards of all rails.

@@ -5,7 +5,9 @@ that NUMA node, and picks another. Leading the kubelet in this way is called *st
 names the withheld NUMA nodes for each resource. The *marker* is a placeholder device. A pod that needs no
 real devices can request the marker, so that the pod can be steered too.
 
-The module ``turn`` plans for a known pod. The *binding gate*, an admission webhook, announces that pod to the
-daemon before the pod is bound. The pod's *turn* lasts from then until the kubelet has admitted it. Without
-the gate, the next pod is unknown, and the package ``guess`` plans for every request that may arrive.
+The *binding gate*, an admission webhook, announces a pod to the daemon before the pod is bound. The pod's
+*turn* begins when the daemon allows the binding, so a denied pod has none. It ends when a PodResources List
+shows that the pod is admitted, or when the pod is gone or overdue. The module ``turn`` makes the plan for a
+turn. Without the gate, the next pod is unknown, and the package ``guess`` plans for every request that may
+arrive.
 """

@@ -4,10 +4,7 @@
 report the same reasons. A reason can hold for the whole node, or for a single pod that the binding gate has
 announced. Some reasons have one remedy for the node and another for the pod.
 
-*Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
-strategy prefers (``core.steering``). The *binding gate* is the webhook for pods' bindings. A pod's *turn*
-lasts from the daemon's response to that webhook until the pod's admission. ``MARKER`` is a placeholder
-resource, which a pod without real devices requests in order to be steered.
+``core.steering`` defines *steering*, *binding gate*, *turn* and *marker*.
 """
 
 from __future__ import annotations

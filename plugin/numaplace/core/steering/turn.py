@@ -1,8 +1,6 @@
 """Plans a turn: predicts whether the kubelet admits a known pod, and chooses the topology to withhold for it.
 
-A *turn* is the admission of one pod that the binding gate, a webhook for pods' bindings, has announced. To
-*withhold* a NUMA node is to publish its free devices without topology, so that the kubelet picks another NUMA
-node.
+``core.steering`` defines *turn*, *withhold* and *marker*.
 
 Planning admits the pod in a model of the kubelet. At each decision of the Topology Manager, ``Search`` finds
 the NUMA nodes to withhold for that request. The plan is used only under two conditions. The whole pod must be
@@ -12,8 +10,6 @@ happen when those init containers hold nothing.
 
 In this module, ``stock`` is the result of the unsteered kubelet, and ``wanted`` the result that the strategy
 prefers.
-
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations
@@ -75,7 +71,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """The plan for one pod, with a step for each decision that involves a steerable resource.
+    """The plan for a pod's turn, with a step for each decision that involves a steerable resource.
 
     ``prediction`` is ``None`` if the pod could not be predicted. ``refusal`` says why nothing is withheld. If
     the reason is that the pod requests no steerable resource, ``refusal.mask`` has the NUMA nodes that the

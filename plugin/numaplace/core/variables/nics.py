@@ -2,9 +2,8 @@
 
 ``core.placement.matching`` chooses the container's devices as sets, and does not say which NIC serves which
 GPU. As in ``core.state.gpu_nics``, a NIC is *near* a GPU if no other NIC of its network is nearer. All NICs
-that can use GPUDirect RDMA with the GPU count as near. A *port* is a NIC's link, which all VFs of a PF share.
-A GPU gets only near NICs. If there are too few near ports, two GPUs share a port, so that neither loses
-GPUDirect RDMA.
+that can use GPUDirect RDMA with the GPU count as near. A GPU gets only near NICs. If there are too few near
+ports (``core.model.located.Port``), two GPUs share a port, so that neither loses GPUDirect RDMA.
 
 For example, two GPUs and four ports are below one switch. Each GPU first takes a port of its own, and then
 one of the two that are left. With a single port below that switch, both GPUs get that port.

@@ -9,8 +9,7 @@ the kubelet's calls and PodResources Lists.
 
 Terms:
 
-- A pod's *turn* begins when the daemon responds to the gate's request for that pod. It ends when a List shows
-  that the pod is admitted.
+- ``core.steering`` defines a pod's *turn*.
 - A pod is *waiting* until it has a place in the order, and *expected* from then on.
 - A *plan* has a *step* for each decision of the Topology Manager: the topology to withhold, and the Allocate
   calls (*grants*) that end the step. Without a plan, a pod gets the *true topology*, with nothing withheld.

@@ -32,15 +32,8 @@ The queue has three responses to a surprise, from the mildest to the strongest:
   without a plan may overtake the unbound pods. The pods in that part get the true topology.
 - ``_interrupt``: the kubelet's next pod is in doubt. All expected pods get the true topology.
 
-The package's docstring defines *turn*, *plan*, *step*, *grant*, *shape* and *expected*. In short, the *gate*
-is the admission webhook that asks the daemon before a pod is bound. The pod's turn begins when the daemon
-responds, and ends when the pod is admitted. Its plan has a step for each decision of the Topology Manager,
-with the topology to withhold and the Allocate calls (grants) that end the step. Pods of one shape have equal
-requests, and the expected pods are those that have a place in the order.
-
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``). To
-*withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes. The *true topology* has nothing withheld. A *List* is a response of the kubelet's PodResources
+``core.steering`` defines *turn*, *gate*, *marker* and *withhold*. The package's docstring defines *expected*,
+*plan*, *step*, *grant*, *shape* and *true topology*. A *List* is a response of the kubelet's PodResources
 API, with the resources of each pod.
 """
 

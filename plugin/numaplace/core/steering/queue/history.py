@@ -1,8 +1,7 @@
 """Remembers the pods that have left the queue. The kubelet may still admit or reject such a pod.
 
-The package's docstring explains the queue, steering and plans. A pod's *turn* begins when the daemon responds
-to the gate (the webhook for pods' bindings), and ends with the pod's admission. A pod is *overdue* if it was
-not bound or admitted in time.
+The package's docstring explains the queue, steering and plans. ``core.steering`` defines a *turn*. A pod is
+*overdue* if it was not bound or admitted in time.
 
 A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """

@@ -1,9 +1,7 @@
 """The input events and the output effects of the queue's state machine (``advance``).
 
-The package's docstring defines the terms. In short, a pod's *turn* begins when the daemon responds to the
-*gate*, the webhook for pods' bindings, and ends with the pod's admission. A *step* is one decision of the
-Topology Manager, and a *grant* is one Allocate call. A *List* is a response of the kubelet's PodResources
-API.
+``core.steering`` defines *turn* and *gate*, and the package's docstring defines *step* and *grant*. A *List*
+is a response of the kubelet's PodResources API.
 """
 
 from __future__ import annotations
@@ -21,7 +19,11 @@ from numaplace.core.steering.queue.value import Entry, Job, Phase
 from numaplace.core.steering.turn import Grant, Step, Turn
 
 Denial = tuple[str, str]
-"""Why the kubelet is sure to reject a pod: the reason that it would report, and a text with the cause."""
+"""Why a pod's binding should be denied: the reason that the kubelet would report, and a text with the cause.
+
+The rejection is certain if the model predicts it, or if a strict ``placement.policy`` would cause it. It is
+only likely if the kubelet has just rejected an equal pod (``core.steering.precedent``).
+"""
 
 
 class Verdict(NamedTuple):

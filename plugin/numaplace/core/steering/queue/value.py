@@ -1,15 +1,9 @@
 """The state of the queue of turns, and its queries.
 
-The package's docstring defines the terms. In short, a pod's *turn* begins when the daemon responds to the
-*gate*, the webhook for pods' bindings, and ends with the pod's admission. A pod is *expected* once it has a
-place in the order of admissions. Its *plan* has a *step* for each decision of the Topology Manager, with the
-topology to withhold and the Allocate calls (*grants*) that end the step. Pods of one *shape* have equal
-requests and annotations. A *List* is a response of the kubelet's PodResources API.
+``core.steering`` defines *turn*, *gate* and *withhold*. The package's docstring defines *expected*, *plan*,
+*step*, *grant*, *shape* and *true topology*. A *List* is a response of the kubelet's PodResources API.
 
 Times are seconds of one monotonic clock.
-
-To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes. The *true topology* has nothing withheld.
 
 The module ``messages`` defines the queue's input *events*, such as ``Tick``, and its output *effects*, such
 as ``LookUp``.

@@ -150,7 +150,7 @@ class Planner:
         return turn
 
     def denial(self, pod: Pod, turn: Turn, state: ManagersState | StateUnknown) -> m.Denial | None:
-        """Return the reason and the cause if the pod will be rejected. ``turn`` was planned on ``state``."""
+        """Return the reason and the cause if the pod should be denied. ``turn`` was planned on ``state``."""
         if turn.rejected and turn.prediction is not None:
             return turn.prediction.reason, turn.prediction.cause
         if cause := self._precedent_for(pod, turn, state):

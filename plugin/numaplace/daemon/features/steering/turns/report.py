@@ -1,8 +1,6 @@
 """Reports turns in the metrics, the log and Events.
 
-A *turn* is the admission of one pod that the binding gate has announced.
-
-``core.steering`` defines the other terms, such as *binding gate* and *marker*.
+``core.steering`` defines *turn*, *binding gate* and *marker*.
 """
 
 from __future__ import annotations

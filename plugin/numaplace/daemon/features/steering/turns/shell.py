@@ -1,7 +1,6 @@
 """Runs the queue of pods that the binding gate has announced (``core.steering.queue``).
 
-The *binding gate* is an admission webhook that asks the daemon before a pod is bound to the node. A pod's
-*turn* begins when the daemon allows the binding. It ends when a PodResources List shows the pod as admitted.
+``core.steering`` defines *binding gate* and *turn*.
 
 The queue is a pure state machine. This module turns changes on the node into events for the queue. It then
 carries out the effects that the queue returns, and publishes the device topology that the queue has chosen.

@@ -1,8 +1,6 @@
 """Remembers the running pods that were not steered for a reason that an operator has to fix.
 
-To *steer* a pod is to lead the kubelet to the NUMA nodes that the strategy prefers (``core.steering``). The
-*binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound. A pod's
-*turn* lasts from the daemon's response to the binding gate until the pod's admission.
+``core.steering`` defines *steering*, *binding gate* and *turn*.
 """
 
 from __future__ import annotations
