@@ -42,16 +42,17 @@ PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
 PARALLEL := -n $(WORKERS) --dist loadfile
 
 # T: files or directories, with pytest's options if needed. A part runs in one process, which starts sooner.
-# NUMAPLACE_TEST_SEEDS=1 runs every test with all seeds and examples, as .ci/run does (tests/effort.py).
+# NUMAPLACE_TEST_SEEDS=1 runs every test with all seeds and examples, as .ci/run does (tests/effort.py). With T, 1 is
+# the default.
 test: $(STAMP)
 ifdef T
-	$(PYTEST) $(T)
+	NUMAPLACE_TEST_SEEDS=$${NUMAPLACE_TEST_SEEDS:-1} $(PYTEST) $(T)
 else ifdef NUMAPLACE_TEST_SEEDS
 	$(PYTEST) $(PARALLEL) tests
 else
 	$(PYTEST) $(PARALLEL) $$(sed -n 's/^tests/--ignore=&/p' tests/slow.txt) tests
-	@echo 'The tests in tests/slow.txt did not run. To include them:'
-	@echo '  make test T=tests/daemon            every test of a directory or file'
+	@echo 'The tests in tests/slow.txt did not run, and the others tried a sample of their cases. To run all:'
+	@echo '  make test T=tests/daemon            every test of a directory or file, with all seeds'
 	@echo '  NUMAPLACE_TEST_SEEDS=1 make test    every test with all seeds, as in CI'
 endif
 
