@@ -1,4 +1,4 @@
-"""Repeatable property tests, directories with short paths, and less overhead per test."""
+"""Virtual time, repeatable property tests, directories with short paths, and less overhead per test."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from _pytest.runner import runtestprotocol
 from effort import EFFORT, examples
 from hypothesis import HealthCheck, settings
 from in_memory import short_folder
+from virtual_time import VirtualTimeLoop
 
 # Collecting tests creates almost no garbage.
 gc.disable()
@@ -23,6 +24,9 @@ gc.disable()
 # A thread that wakes does not preempt the running one. gRPC's threads wake several times for each call.
 with suppress(OSError):
     os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+
+# pytest-asyncio and ``asyncio.run`` both create their event loops with this function.
+mock.patch("asyncio.events.new_event_loop", VirtualTimeLoop).start()
 
 # Each API client would take 30 ms to load the system's certificate authorities.
 os.environ["SSL_CERT_FILE"] = os.devnull

@@ -1,6 +1,6 @@
 """The share of seeds and examples that tests try: a sixth, or all with NUMAPLACE_TEST_SEEDS=1, as in CI.
 
-``make test T=PATH`` also tries all. A larger number tries more than that, for fuzzing: NUMAPLACE_TEST_SEEDS=20.
+``make test T=PATH`` also tries all. A larger number tries more, for fuzzing: NUMAPLACE_TEST_SEEDS=20.
 """
 
 from __future__ import annotations

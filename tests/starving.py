@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable
+
+from virtual_time import skip
 
 
 def lose_cpu(seconds: float) -> None:
-    """Stop the running event loop in its next iteration, without using CPU time."""
-    asyncio.get_running_loop().call_soon(time.sleep, seconds)
+    """Let the time pass in the running event loop's next iteration, without using CPU time."""
+    asyncio.get_running_loop().call_soon(skip, seconds)
 
 
 def starved(call: Callable[..., object], seconds: float) -> Callable[..., object]:

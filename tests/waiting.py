@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -19,9 +18,10 @@ async def until(
     condition: Callable[[], Any], what: str = "the condition", *, limit_seconds: float = LIMIT_SECONDS
 ) -> Any:
     """Poll the condition, which may be async, and return its first true value. Pauses grow, to save CPU."""
-    started = time.monotonic()
+    clock = asyncio.get_running_loop().time
+    started = clock()
     while not (value := await found if asyncio.iscoroutine(found := condition()) else found):
-        waited = time.monotonic() - started
+        waited = clock() - started
         assert waited < limit_seconds, f"timed out after {limit_seconds} s waiting for {what}"
         await asyncio.sleep(min(0.005 + waited / 10, 0.05))
     return value

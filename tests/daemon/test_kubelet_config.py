@@ -6,7 +6,6 @@ import asyncio
 import logging
 import os
 import subprocess
-import time
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -43,6 +42,8 @@ from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
 from steering_world import World
+from virtual_time import monotonic
+from waiting import LIMIT_SECONDS
 
 TOPOLOGY = NumaTopology(NODES, {node: frozenset(range(8 * node, 8 * node + 8)) for node in NODES})
 CPUS = CpuTopology.of({cpu: CpuDetail(cpu // 8, cpu // 8, cpu, cpu // 8) for cpu in range(16)})
@@ -54,9 +55,9 @@ ALIGNED = KubeletSettings("restricted", cpu_policy="static", memory_policy="Stat
 
 
 def cluster_of(site: Site, api: FakeApiServer, log: EventLog) -> Cluster:
-    metrics = Metrics(version="test", clock=time.monotonic)
+    metrics = Metrics(version="test", clock=monotonic)
     made = connect_cluster(
-        site.config().cluster, env=env_of(site, api), metrics=metrics, log=log, clock=time.monotonic
+        site.config().cluster, env=env_of(site, api), metrics=metrics, log=log, clock=monotonic
     )
     assert made is not None
     return made
@@ -193,9 +194,7 @@ async def test_a_kubelet_program_that_needs_ten_seconds_gives_its_version(site, 
 
 async def test_the_nodes_object_has_the_version(site: Site, cluster: Cluster, api: FakeApiServer) -> None:
     config = config_of(site, None)
-    node = NodeVersion(
-        cluster.kubelet_version, site.kubelet.device_plugins_dir / "kubelet.sock", time.monotonic
-    )
+    node = NodeVersion(cluster.kubelet_version, site.kubelet.device_plugins_dir / "kubelet.sock", monotonic)
     assert await find_version(config, None) == ""
     assert await find_version(config, node) == ""
     api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": {"kubeletVersion": "v1.99.0"}}}
@@ -338,7 +337,7 @@ async def test_a_running_kubelet_and_its_host(site: Site) -> None:
     """What the host shows and what GetAllocatableResources says go together."""
     client = connect(f"unix:{site.kubelet.pod_resources_socket}", observe=lambda _method, _code: None)
     try:
-        allocatable = await client.allocatable(timeout_seconds=5.0)
+        allocatable = await client.allocatable(timeout_seconds=LIMIT_SECONDS)
     finally:
         await client.close()
     sysfs = site.host.roots.sysfs

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from itertools import count
 
 import pytest
@@ -24,6 +23,7 @@ from numaplace.daemon.resources.host_supply import MAX_REMOVED, HostSupply
 from numaplace.daemon.resources.service import ResourceService
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import PeerError
+from virtual_time import monotonic
 
 SETTINGS = ResourceSettings(None, 30.0)
 IDS = tuple(DeviceId(name) for name in "ab")
@@ -90,7 +90,7 @@ def context_of(steering, *, clock):
         steering,
         None,  # Nothing is registered here.
         DirectoryWatch(on_degraded=pytest.fail),
-        Metrics(version="test", clock=time.monotonic),
+        Metrics(version="test", clock=monotonic),
         RecordedLog(),
         clock,
     )

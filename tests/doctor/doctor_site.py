@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -18,6 +17,8 @@ from numaplace.doctor.checks.table import CHECKS, examine
 from numaplace.doctor.collect import collect
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level, is_ok
+from virtual_time import monotonic
+from waiting import LIMIT_SECONDS
 from yaml_text import write_yaml
 
 TOPOLOGY = NumaTopology((0, 1), {0: frozenset(range(8)), 1: frozenset(range(8, 16))})
@@ -111,8 +112,8 @@ class Patient:
         given = {
             "own_procfs": self.host.roots.procfs,
             "usual_kubelet_file": self.site.root / "kubelet.yaml",
-            "clock": time.perf_counter,
-            "timeout_seconds": 2.0,
+            "clock": monotonic,
+            "timeout_seconds": LIMIT_SECONDS,
             "uid": 0,
             **(reach or {}),
         }

@@ -4,6 +4,7 @@ import asyncio
 import time
 
 from numaplace.util.paced import Paced
+from virtual_time import monotonic, skip
 from waiting import until
 
 
@@ -20,8 +21,8 @@ async def test_a_call_that_is_wanted_all_the_time_leaves_the_others_their_time()
     paced = Paced(slow)
     paced()
     assert calls == [0], "the first one is at once"
-    end = time.monotonic() + 0.3
-    while time.monotonic() < end:
+    end = monotonic() + 0.3
+    while monotonic() < end:
         wanted += 1
         paced()
         await asyncio.sleep(0)
@@ -35,7 +36,7 @@ async def test_a_call_that_is_wanted_all_the_time_leaves_the_others_their_time()
 async def test_a_call_that_only_waited_for_a_cpu_is_followed_by_no_pause(monkeypatch):
     monkeypatch.setattr(time, "thread_time", lambda: 0.0)
     calls = []
-    paced = Paced(lambda: calls.append(time.sleep(0.02)))
+    paced = Paced(lambda: calls.append(skip(0.02)))
     paced()
     paced()
     assert len(calls) == 2

@@ -9,15 +9,16 @@ import pytest
 from numaplace.util import patience
 from numaplace.util.patience import Stopwatch, ends_within, patient_timeout
 from starving import lose_cpu
+from virtual_time import monotonic
 
 
 @pytest.mark.parametrize("seconds", [-1, 0, 0.001, 0.03])
 async def test_a_limit_expires_and_not_early(seconds):
-    began = time.monotonic()
+    began = monotonic()
     with pytest.raises(TimeoutError):
         async with patient_timeout(seconds):
             await asyncio.Event().wait()
-    assert time.monotonic() - began >= seconds
+    assert monotonic() - began >= seconds
 
 
 async def test_a_wait_for_a_cpu_is_not_counted():

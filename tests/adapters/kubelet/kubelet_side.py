@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from pathlib import Path
 
 import grpc
@@ -18,6 +17,7 @@ from numaplace.adapters.kubelet.api import podresources_pb2 as pr
 from numaplace.adapters.kubelet.podresources.convert import decoding_pod
 from numaplace.core.model.podresources import PodUse
 from numaplace.util.slices import at_once
+from virtual_time import monotonic
 
 PATIENCE_SECONDS = 60.0
 
@@ -82,7 +82,7 @@ class KubeletSide(dp_rpc.RegistrationServicer):
         )
         self._channels.append(channel)
         stub = dp_rpc.DevicePluginStub(channel)
-        options = await stub.GetDevicePluginOptions(dp.Empty(), timeout=5)
+        options = await stub.GetDevicePluginOptions(dp.Empty(), timeout=PATIENCE_SECONDS)
         registered = Registered(request, options)
         self.accepted.append(registered)
         if not self.abandon_streams:
@@ -149,7 +149,7 @@ class PodResourcesSide(grpc.GenericRpcHandler):
 
         async def answer(request: bytes, context) -> bytes:
             self.calls.append(method)
-            self.times.append(time.monotonic())
+            self.times.append(monotonic())
             reply = self.replies[method]
             if self.gate is not None:
                 await self.gate.wait()

@@ -11,10 +11,13 @@ from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.plugin.registration import Registrar, RegistrationTimes
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
 from plugin_handlers import Handler
-from waiting import until
+from waiting import LIMIT_SECONDS, until
 
 QUICK = RegistrationTimes(
-    register_timeout_seconds=5, first_retry_seconds=0.01, longest_retry_seconds=0.05, stable_seconds=0.0
+    register_timeout_seconds=LIMIT_SECONDS,
+    first_retry_seconds=0.01,
+    longest_retry_seconds=0.05,
+    stable_seconds=0.0,
 )
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from contextlib import asynccontextmanager
 
 import pytest
@@ -13,6 +12,7 @@ from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.state.list_change import ListChange
 from numaplace.util.errors import PeerError
+from virtual_time import monotonic
 from waiting import until
 
 PATIENCE_SECONDS = 60.0
@@ -47,7 +47,7 @@ class Side:
             api,  # type: ignore[arg-type]
             known_elsewhere=lambda: {("default", name) for name in elsewhere},
             on_read=self.read.append,
-            clock=time.monotonic,
+            clock=monotonic,
             times=ReaderTimes(settle_seconds=0.0, first_retry_seconds=0.01),
         )
         self._change = ListChange()
@@ -55,7 +55,7 @@ class Side:
     def list(self, *names: str, holding: bool = False) -> None:
         block = (DeviceBlock("x/y", ("1",)),) if holding else ()
         pods = tuple(PodUse("default", name, (ContainerUse("main", block),)) for name in names)
-        self._change = self._change.then(Observation(pods, Allocatable(), time.monotonic()))
+        self._change = self._change.then(Observation(pods, Allocatable(), monotonic()))
         self.reader.listed(self._change)
 
     async def ask(self, *names: str, seconds: float = PATIENCE_SECONDS) -> list[str]:
@@ -125,10 +125,10 @@ async def test_a_socket_that_hangs_costs_one_decision_its_patience():
     side = Side(api)
     side.list("a")
     assert await side.ask("a", seconds=0.01) == []
-    started = time.monotonic()
+    started = monotonic()
     for _ in range(100):
         await side.ask("a", seconds=PATIENCE_SECONDS)
-    assert time.monotonic() - started < PATIENCE_SECONDS
+    assert monotonic() - started < PATIENCE_SECONDS
     assert api.calls == 1
     api.gate.set()
     await until(lambda: side.known == ["a-1"])

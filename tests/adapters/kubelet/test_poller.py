@@ -3,12 +3,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
-import time
 
 import pytest
 from numaplace.adapters.kubelet.podresources.poller import Poller, PollerTimes
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.util.errors import PeerError
+from virtual_time import monotonic
 from waiting import until
 
 
@@ -27,7 +27,7 @@ class Source:
 
     async def list(self, *, timeout_seconds):
         self.lists += 1
-        self.times.append(time.monotonic())
+        self.times.append(monotonic())
         number = self.lists
         if gate := self.gates.get(number):
             await gate.wait()
@@ -56,7 +56,7 @@ def source() -> Source:
 
 
 def poller_of(source, *, on_observation=lambda _: None, **times) -> Poller:
-    return Poller(source, clock=time.monotonic, on_observation=on_observation, times=PollerTimes(**times))
+    return Poller(source, clock=monotonic, on_observation=on_observation, times=PollerTimes(**times))
 
 
 @contextlib.asynccontextmanager
@@ -143,15 +143,15 @@ async def test_while_calls_hang_further_callers_share_the_one_that_waits(source)
 
 async def test_the_rate_holds_however_many_callers_there_are(source):
     poller = poller_of(source, rate_per_second=100, burst=2)
-    end = time.monotonic() + 0.5
+    end = monotonic() + 0.5
 
     async def caller():
-        while time.monotonic() < end:
+        while monotonic() < end:
             await poller.live(timeout_seconds=30)
 
-    started = time.monotonic()
+    started = monotonic()
     await asyncio.gather(*(caller() for _ in range(8)))
-    lasted = time.monotonic() - started
+    lasted = monotonic() - started
     assert 3 < source.lists + source.allocatables <= 2 + 100 * lasted + 1
 
 
@@ -169,7 +169,7 @@ async def test_run_lists_on_its_interval_and_tells_of_each(source):
     seen = []
     poller = Poller(
         source,
-        clock=time.monotonic,
+        clock=monotonic,
         on_observation=lambda one: seen.append(name_in(one)),
         times=PollerTimes(interval_seconds=0.02),
     )

@@ -5,7 +5,6 @@ from __future__ import annotations
 import itertools
 import shutil
 import socket
-import time
 
 import grpc
 import pytest
@@ -14,6 +13,7 @@ from kubelet_side import KubeletSide
 from numaplace.adapters.kubelet.plugin.registration import RegistrationTimes
 from numaplace.util.pacing import Backoff
 from registrar_site import Plugin, own_sockets, running, settled
+from virtual_time import monotonic
 from waiting import until
 
 
@@ -88,7 +88,7 @@ async def test_attempts_become_rarer_up_to_the_longest_pause(short_dir, kubelet)
     at: list[float] = []
     times = RegistrationTimes(first_retry_seconds=0.04, longest_retry_seconds=0.16)
     plugin = Plugin(
-        short_dir, times=times, chance=lambda: 0.0, on_registered=lambda *_: at.append(time.monotonic())
+        short_dir, times=times, chance=lambda: 0.0, on_registered=lambda *_: at.append(monotonic())
     )
     async with running(plugin):
         await until(lambda: len(at) >= 5)

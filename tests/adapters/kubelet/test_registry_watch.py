@@ -18,6 +18,7 @@ from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.sockets import socket_identity
 from numaplace.daemon.features.relay.registry.info import RegisteredPlugin
 from numaplace.daemon.features.relay.registry.watch import ATTEMPTS_AT_ONCE, MAX_SOCKETS, RegistryWatch
+from virtual_time import monotonic
 from waiting import until
 
 NEVER_SECONDS = 1000.0
@@ -87,7 +88,7 @@ class Site:
             directories,
             on_plugin=self.plugins.append,
             on_problem=lambda where, reason: self.troubles.append((where, reason)),
-            **{"clock": time.monotonic, "poll_seconds": 0.05} | options,
+            **{"clock": monotonic, "poll_seconds": 0.05} | options,
         )
         self._inotify = directories.run
         self._stack = stack

@@ -5,13 +5,13 @@ import contextlib
 import errno
 import os
 import socket
-import time
 
 import pytest
 from asyncinotify import Inotify
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.plugin.watch import SocketWatch
 from numaplace.adapters.kubelet.sockets import remove_leftovers, socket_identity
+from virtual_time import monotonic
 from waiting import until
 
 NEVER_SECONDS = 1000.0
@@ -159,10 +159,10 @@ async def test_an_idle_watch_looks_once_per_poll_and_not_more(short_dir):
     async with running(short_dir, poll_seconds=0.05) as watch:
         await until(inotify_is_watching)
         looks = []
-        began = time.monotonic()
+        began = monotonic()
         waiter = asyncio.create_task(watch.until(lambda: looks.append(None)))
         await until(lambda: len(looks) >= 6)
-        assert time.monotonic() - began >= 0.19
+        assert monotonic() - began >= 0.19
         waiter.cancel()
 
 

@@ -1,3 +1,5 @@
+import time
+
 import pytest
 from deciding_node import topology_of
 from hypothesis import given
@@ -52,11 +54,12 @@ def test_a_large_machine_finds_its_fullest_nodes_on_different_sockets():
     assert candidate_masks(counts, 16, topology=topology_of(16, per_socket=4)) == (mask_of([0, 4, 8, 12]),)
 
 
-@pytest.mark.timeout(10)
 def test_devices_of_two_nodes_each_on_a_large_machine_do_not_hold_up_an_answer():
     """The bound is far above what it takes: it tells a cost that grows with the width of the masks."""
     counts = {mask_of([node, (node + 1) % 64]): 1 for node in range(64)}
+    began = time.thread_time()
     masks = candidate_masks(counts, 64, topology=TOPOLOGY)
+    assert time.thread_time() - began < 10
     assert 0 < len(masks) <= MAX_COMBINATIONS
     assert all(count_in(counts, mask) >= 64 for mask in masks)
 

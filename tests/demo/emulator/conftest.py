@@ -22,9 +22,7 @@ def machine() -> EmulatedNode:
 
 @pytest.fixture
 async def kubelet(root: Path, machine: EmulatedNode) -> AsyncIterator[KubeletEmulator]:
-    async with KubeletEmulator(
-        root, machine, seed=3, limits=Limits(dial_seconds=2, call_seconds=5)
-    ) as emulator:
+    async with KubeletEmulator(root, machine, seed=3, limits=Limits(dial_seconds=2)) as emulator:
         yield emulator
 
 

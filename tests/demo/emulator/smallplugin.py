@@ -12,6 +12,7 @@ from grpc import aio
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
 from numaplace.core.model.names import ResourceName
+from waiting import LIMIT_SECONDS
 
 VF = ResourceName("example.com/vf")
 GIB = 1024**3
@@ -79,7 +80,7 @@ class SmallPlugin(rpc.DevicePluginServicer):
                     endpoint=self.endpoint if endpoint is None else endpoint,
                     resource_name=self.resource if resource is None else resource,
                 ),
-                timeout=5,
+                timeout=LIMIT_SECONDS,
             )
 
     def publish(self, devices: Sequence[pb.Device]) -> None:

@@ -133,11 +133,13 @@ async def test_an_allocate_answer_without_containers_fails_and_its_devices_stay_
 
 async def test_a_plugin_that_never_answers_is_given_up(root: Path, machine: EmulatedNode) -> None:
     async with (
-        KubeletEmulator(root, machine, limits=Limits(call_seconds=0.5)) as kubelet,
+        KubeletEmulator(root, machine) as kubelet,
         SmallPlugin(kubelet.device_plugins_dir, VF, [device("d0")]) as plugin,
     ):
         await plugin.register()
         await kubelet.wait_registered(VF)
+        # gRPC's deadline follows the real clock, so it must not apply to the registration.
+        kubelet._limits = Limits(call_seconds=0.1)
         plugin.during_preference = asyncio.Event().wait
         admission = await kubelet.admit(pod())
     assert admission.calls[-1].error == "DEADLINE_EXCEEDED"

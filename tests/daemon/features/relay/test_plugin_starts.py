@@ -35,7 +35,8 @@ class Node:
 
 
 @pytest.fixture
-def node(root):
+def node(root, monkeypatch):
+    monkeypatch.setattr(time, "time", lambda: 2.0 * HOUR)
     return Node(root)
 
 
@@ -108,9 +109,8 @@ def test_a_plugin_that_registers_by_itself_is_not_waited_for(node):
     ids=["false start", "restart", "long ago", "under another kubelet"],
 )
 def test_after_such_a_plugins_false_start_the_kubelet_still_dials(
-    node, monkeypatch, had_devices, age_seconds, kubelet_age_seconds, wait
+    node, had_devices, age_seconds, kubelet_age_seconds, wait
 ):
-    monkeypatch.setattr(time, "time", lambda: 2.0 * HOUR)
     node.pool = node.directory / node.pool.name
     node.kubelet = SocketIdentity(1, 1, (2 * HOUR - kubelet_age_seconds) * 10**9)
     node.find_socket(age_seconds=age_seconds)

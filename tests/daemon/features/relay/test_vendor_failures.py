@@ -1,7 +1,6 @@
 """A vendor's device plugin that fails before its first list, or during a call."""
 
 import asyncio
-import time
 from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock
 
@@ -16,6 +15,7 @@ from numaplace.daemon.features.relay.vendors.connection import VendorConnection
 from numaplace.util.errors import PeerError
 from personas import SRIOV
 from personas.service import VendorService
+from virtual_time import monotonic
 from waiting import LIMIT_SECONDS
 
 
@@ -29,7 +29,7 @@ async def vendor_of(root, service, connect_seconds=LIMIT_SECONDS):
     server, socket = new_server(), root / "v.sock"
     add_DevicePluginServicer_to_server(service, server)
     server.add_insecure_port(unix_target(socket))
-    context = VendorContext(lambda: (0,), time.monotonic, RelayTimes(connect=connect_seconds))
+    context = VendorContext(lambda: (0,), monotonic, RelayTimes(connect=connect_seconds))
     vendor = Vendor(socket, pb.DevicePluginOptions(), context, on_change=lambda _: None)
     async with serving(server):
         try:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import socket
+import time
 
 from cluster_site import env_of, known
 from daemon_site import until
@@ -89,5 +91,7 @@ async def test_a_plugin_that_has_restarted_unnoticed_ends_the_precedent(root, ap
     async with gated(site, marker=True, env=env_of(site, api)) as served:
         await fill_until_rejected(site, api, served)
         with socket.socket(socket.AF_UNIX) as plugin:
-            plugin.bind(str(site.kubelet.device_plugins_dir / "vendor.sock"))
+            plugin.bind(str(path := site.kubelet.device_plugins_dir / "vendor.sock"))
+            # A socket's age follows the real clock. This one's stays 0, however long the test is paused.
+            os.utime(path, (0, time.time() + 3600))
             assert (await turn(served, replica("e")))["verdict"] == "allow"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 
 import pytest
 from daemon_site import GPU, GPUS_PER_NODE, VF, http_anywhere, pod, until
@@ -25,6 +24,8 @@ from steering_site import (
     steered,
     steering_site,
 )
+from virtual_time import monotonic
+from waiting import LIMIT_SECONDS
 
 WIDGET = ResourceName("example.com/widget")
 BOTH = {"requests": [{GPU: 1, VF: 1, "cpu": 2, "memory": "2Gi"}]}
@@ -96,7 +97,7 @@ async def test_the_list_has_left_before_allocate_is_answered(site):
         following = asyncio.create_task(follow())
         first = next(one for one, node in site.truth.items() if node == 0 and one.startswith("GPU"))
         request = pb.AllocateRequest(container_requests=[pb.ContainerAllocateRequest(devices_ids=[first])])
-        await stub.Allocate(request, timeout=5)
+        await stub.Allocate(request, timeout=LIMIT_SECONDS)
         assert len(seen) == 1
         assert {site.truth[one] for one in seen[0]} == {0}
         assert first not in seen[0], "who has a device keeps its topology"
@@ -112,7 +113,7 @@ async def test_a_list_that_comes_between_the_look_and_the_devices_splits_no_pod(
         free = [one for one in free if one not in site.kubelet.in_use(GPU)]
         ask = pb.ContainerPreferredAllocationRequest(available_deviceIDs=free, allocation_size=2)
         answer = await stub.GetPreferredAllocation(
-            pb.PreferredAllocationRequest(container_requests=[ask]), timeout=5
+            pb.PreferredAllocationRequest(container_requests=[ask]), timeout=LIMIT_SECONDS
         )
         assert {site.truth[one] for one in answer.container_responses[0].deviceIDs} == {0}
 
@@ -245,9 +246,9 @@ async def test_podresources_that_does_not_answer_costs_no_pod_and_no_time(site):
         await placed(site, "p0", {GPU: 1})
         assert hidden(site, GPU) == {0}
         site.kubelet.faults = Faults(delays_seconds={"List": 60.0})
-        started = time.monotonic()
+        started = monotonic()
         assert (await placed(site, "p1", {GPU: 1})).admitted
-        assert time.monotonic() - started < 30
+        assert monotonic() - started < 30
         await until(lambda: hidden(site, GPU) == set())
         assert served.count("numaplace_steering_failures_total", reason="no-list") == 1
         site.kubelet.faults = Faults()
