@@ -17,14 +17,15 @@ GI = 1024**3
 PER_NODE = 8
 
 
-def allocator(nodes: int = 2, *, memory: int = 32, **settings) -> Allocator:
-    """Nodes of 8 CPUs (cores of 2) and ``memory`` GiB."""
+def allocator(nodes: int = 2, *, memory: int | tuple[int, ...] = 32, **settings) -> Allocator:
+    """Nodes of 8 CPUs (cores of 2) and ``memory`` GiB, which may be given for each node."""
+    sizes = memory if isinstance(memory, tuple) else (memory,) * nodes
     cpus = {node: frozenset(range(node * PER_NODE, (node + 1) * PER_NODE)) for node in range(nodes)}
     details = {cpu: CpuDetail(node, node, cpu // 2 * 2, node) for node, own in cpus.items() for cpu in own}
     return allocator_for(
         NumaTopology(tuple(range(nodes)), cpus),
         CpuTopology.of(details),
-        memory=machine_memory({node: {MEMORY: memory * GI} for node in range(nodes)}, {}),
+        memory=machine_memory({node: {MEMORY: gib * GI} for node, gib in enumerate(sizes)}, {}),
         settings=PlacementSettings(**{"reserved_cpus": frozenset({0}), "shared_min": 1, **settings}),
     )
 

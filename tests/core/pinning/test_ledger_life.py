@@ -68,14 +68,6 @@ def test_a_thousand_pods_with_restarts_of_the_daemon_in_between():
     assert restarts > part(50)
 
 
-def test_overlapping_blocks_of_memory_are_counted_in_full():
-    """The first block has to be on NUMA node 1, because the second needs all of 0 and 2."""
-    blocks = MemoryBlock(MEMORY, 20 * GI, (0, 1)), MemoryBlock(MEMORY, 64 * GI, (0, 2))
-    ledger = Ledger({(f"p{n}", "main"): Holding(memory=(block,)) for n, block in enumerate(blocks)})
-    nodes = memory_state(allocator(3), ledger).machine.nodes
-    assert [node.table(MEMORY).free // GI for node in nodes.values()] == [0, 12, 0]
-
-
 def test_a_released_pod_leaves_nothing():
     node = allocator()
     planned = plan(node, EMPTY, pod("a", container(), container("b", cpu=4)), at_seconds=1.0)
@@ -185,3 +177,26 @@ def test_annotations_of_others_are_ignored():
     assert from_annotation('{"cpus": "3-1"}') is None
     holding = plan(allocator(), EMPTY, pod("a", cpu=2)).containers["main"].holding
     assert from_annotation(to_annotation(holding, "because")) == replace(holding, created=True)
+
+
+def free_gib(*blocks):
+    """Return each NUMA node's free memory, given a block's GiB and NUMA nodes for each container."""
+    holdings = (Holding(memory=(MemoryBlock(MEMORY, gib * GI, nodes),)) for gib, nodes in blocks)
+    ledger = Ledger({(f"p{number}", "main"): one for number, one in enumerate(holdings)})
+    return [
+        node.table(MEMORY).free // GI for node in memory_state(allocator(3), ledger).machine.nodes.values()
+    ]
+
+
+def test_the_free_memory_does_not_depend_on_the_order_of_the_holdings():
+    blocks = (20, (0, 2)), (20, (0, 1))
+    assert free_gib(*blocks) == free_gib(*reversed(blocks)) == [0, 32, 24]
+
+
+def test_a_container_that_outgrows_its_numa_node_takes_nothing_from_another():
+    assert free_gib((10, (0,)), (40, (1,))) == [22, 0, 32]
+
+
+def test_overlapping_blocks_of_memory_are_counted_in_full():
+    """The first block has to be on NUMA node 1, because the second needs all of 0 and 2."""
+    assert free_gib((20, (0, 1)), (64, (0, 2))) == [0, 12, 0]

@@ -62,9 +62,12 @@ def needs(of, *, settings=SPREAD, model=None, **hardware):
         pytest.param(pod(box(1, devices={GPU: 1})), set(), id="a device that steers"),
         pytest.param(pod(box(1, devices={MARKER: 1}), box(1)), set(), id="marked"),
         pytest.param(pod(box(1, devices={MARKER: 0})), set(), id="opted out"),
+        pytest.param(pod(box(1, devices={MARKER: 0}), box(1)), set(), id="opted out in one container"),
+        pytest.param(replace(pod(box(1)), namespace="kube-system"), set(), id="in kube-system"),
         pytest.param(pod(box(1), belongs_to_node=True), set(), id="a DaemonSet's"),
         pytest.param(pod(box(5), box(5)), set(), id="larger than a NUMA node"),
         pytest.param(pod(box(1, devices={NIC: 1})), set(), id="only one NUMA node has its device"),
+        pytest.param(pod(*[box(0.1)] * MAX_CONTAINERS), {MEMORY}, id="as many containers as a turn allows"),
         pytest.param(pod(*[box(0.1)] * (MAX_CONTAINERS + 1)), set(), id="too many containers"),
     ],
 )

@@ -1,11 +1,12 @@
 """When a pod's holdings are released."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
-from numaplace.daemon.features.pinning.pod_lives import PodLives
+from numaplace.daemon.features.pinning.pod_lives import ADMISSION_SECONDS, PodLives
 
 STOPPED, RUNNING, WAITING = ("default", "stopped"), ("default", "running"), ("default", "waiting")
 GPU = "nvidia.com/gpu"
@@ -73,3 +74,19 @@ def test_a_planned_pod_may_have_devices_that_only_its_init_container_requests():
 
 def test_a_planned_pod_outlasts_the_list_of_a_starting_kubelet():
     assert planned_pod_has_ended((1, with_devices()), (2, {}), (3, {RUNNING: ()})) == [False, False, True]
+
+
+def test_a_planned_pod_without_devices_lasts_as_long_as_an_admission_may_take():
+    lists = (ADMISSION_SECONDS, with_devices()), (ADMISSION_SECONDS + 1, with_devices())
+    assert planned_pod_has_ended(*lists) == [False, True]
+
+
+def test_the_init_container_of_a_later_pod_of_that_name_keeps_no_planned_pod():
+    later = replace(spec_with(**{GPU: 1}), uid="later")
+    assert planned_pod_has_ended((3600, with_devices()), spec=later) == [True]
+
+
+def test_one_container_with_devices_keeps_a_planned_pod():
+    containers = ContainerUse("plain"), ContainerUse("main", (DeviceBlock(GPU, ("0",)),))
+    assert planned_pod_has_ended((3600, {WAITING: (PodUse(*WAITING, containers),)})) == [False]
+    assert planned_pod_has_ended((3600, with_devices()), spec=spec_with(cpu=1, **{GPU: 1})) == [False]

@@ -96,6 +96,14 @@ def test_a_plugin_that_has_started_since_the_announcement_ends_it(daemon, plugin
     assert daemon.denies() == is_denied
 
 
+def test_one_of_several_precedents_is_found_and_checked_for_its_pod(daemon):
+    for gib in (1, 2):
+        daemon.reject(gib=gib)
+    assert daemon.precedents.has_one_for(pod("next", (2, 2, 0)))
+    daemon.node.run(pod("change", (1, 1, 0)))
+    assert not daemon.denies(gib=2)
+
+
 def test_no_precedent_begins_or_lasts_without_a_list(daemon):
     daemon.reject(gib=1)
     daemon.has_list = False

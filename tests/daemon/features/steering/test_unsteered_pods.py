@@ -66,11 +66,13 @@ def test_a_pod_is_named_for_a_reason_that_an_operator_can_remove(daemon, refusal
 
 
 def test_pods_are_grouped_by_their_reason_whichever_numa_node_they_missed(daemon):
+    daemon.run(pod("e", CPUS_ONLY), Refusal(Reason.TOO_MANY))
     daemon.run(pod("c", WITH_GPU), Refusal(Reason.UNSEEN, mask=0b10))
     daemon.run(pod("b", WITH_GPU), Refusal(Reason.UNSEEN, mask=0b11))
     daemon.run(pod("a", WITH_GPU), Refusal(Reason.INIT_CONTAINER, what="prepare"))
     daemon.run(pod("d", WITH_GPU), Refusal(Reason.UNSEEN, mask=0b10))
     expected = [
+        (Reason.TOO_MANY.value, ("default/e",)),
         (Reason.UNSEEN.value, ("default/b", "default/c")),
         (Reason.INIT_CONTAINER.value, ("default/a",)),
     ]
@@ -103,20 +105,21 @@ def test_nothing_is_named_without_a_list_or_the_pods_spec(daemon):
     assert daemon.named() == []
 
 
+def unmarked(node, specs, *, gate_namespace="infra"):
+    settings = SimpleNamespace(choice=SPREAD, gate_namespace=gate_namespace)
+    controller = SimpleNamespace(context=SimpleNamespace(announced=specs), settings=settings)
+    return Unmarked(controller, node.model, node.snapshot()).running()
+
+
 @pytest.mark.parametrize("is_served", [True, False])
 def test_pods_without_the_marker_are_grouped_by_their_remedy(is_served):
     node = Node(replace(HARDWARE, steerable=frozenset({GPU, MARKER} if is_served else {GPU})))
-    beside_the_gate = replace(pod("beside-the-gate", CPUS_ONLY), namespace="infra")
-    for new in (pod("memory", MEMORY_ONLY), pod("b", CPUS_ONLY), pod("a", CPUS_ONLY), beside_the_gate):
-        node.run(new)
-    node.run(pod("steered", WITH_GPU))
-    context = SimpleNamespace(announced=node.specs())
+    for name, size in {"memory": MEMORY_ONLY, "b": CPUS_ONLY, "a": CPUS_ONLY, "steered": WITH_GPU}.items():
+        node.run(pod(name, size))
+    specs = node.specs()
     node.run(pod("without-spec", CPUS_ONLY))
-    controller = SimpleNamespace(
-        context=context, settings=SimpleNamespace(choice=SPREAD, gate_namespace="infra")
-    )
-    groups = Unmarked(controller, node.model, node.snapshot()).running()
-    assert [(one.pods, "memory" in one.text, one.remedy) for one in groups] == [
+    assert [(one.pods, "memory" in one.text, one.remedy) for one in unmarked(node, specs)] == [
         (("default/a", "default/b"), False, marker_remedy(is_served=is_served)),
         (("default/memory",), True, marker_remedy(is_served=is_served, is_injected=False)),
     ]
+    assert unmarked(node, specs, gate_namespace="default") == ()
