@@ -70,6 +70,24 @@ def test_the_devices_of_a_large_pod_are_beside_their_containers_cpus(cpus, setti
     assert [mask_for_devices(node, planned, one.name) for one in spec.containers] == expected
 
 
+def test_a_containers_memory_is_beside_its_cpus_or_else_beside_its_gpu():
+    node = allocator(scope=Scope.POD)
+    spec = pod("a", container("first", cpu=6, gpu=1), container("second", cpu=6, gpu=1))
+    spec = replace(spec, containers=(*spec.containers, container("shared", cpu=0.5, gpu=1)))
+    ids = {"first": "gpu-0-0", "second": "gpu-1-0", "shared": "gpu-1-1"}
+    held = {name: {GPU: frozenset({id_})} for name, id_ in ids.items()}
+    ledger = plan(node, EMPTY, spec, devices=gpus(*ids.values()), held=held).ledger
+    assert [ledger.of("a", one.name).memory_nodes for one in spec.containers] == [(0,), (1,), (1,)]
+
+
+def test_memory_follows_cpus_that_are_away_from_their_gpu():
+    node = allocator()
+    ledger = plan(node, EMPTY, pod("filler", cpu=8), home=0b10).ledger
+    held = {"main": {GPU: frozenset({"gpu-1-0"})}}
+    holding = plan(node, ledger, pod("a", gpu=1), devices=gpus("gpu-1-0"), held=held).ledger.of("a", "main")
+    assert (node.mask_of_cpus(holding.cpu_bits), holding.memory_nodes) == (0b01, (0,))
+
+
 @pytest.mark.parametrize(("scope", "others"), [(Scope.POD, ()), (Scope.CONTAINER, (container("other"),))])
 def test_a_container_with_an_affinity_of_its_own_takes_devices_from_all_of_it(scope, others):
     node = allocator(scope=scope)

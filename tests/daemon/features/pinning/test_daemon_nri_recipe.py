@@ -225,6 +225,25 @@ async def test_cpus_stay_reserved_beside_the_devices_of_a_waiting_pod(node, mean
         assert node.homes("gpu") == [0]
 
 
+@pytest.mark.parametrize("sandbox", [True, False], ids=["image", "volume"])
+async def test_after_a_restart_a_waiting_pod_with_devices_comes_before_a_pod_that_may_choose(node, sandbox):
+    async with node.recipe(PACK):
+        await node.admit("gpu", box("main", 4, {GPU: 2}), box("helper", 1), sandbox=sandbox)
+    await node.admit("batch", box("main", 4))
+    await node.create("batch")
+    async with node.recipe(PACK):
+        await node.create("gpu")
+        assert (node.homes("gpu"), node.homes("batch")) == ([0], [1])
+
+
+@pytest.mark.parametrize("knows_specs", [True, False])
+async def test_a_restart_reserves_nothing_for_a_pod_without_devices_or_a_sandbox(node, knows_specs):
+    node.site.pods_api = knows_specs
+    await node.admit("waiting", box("main", 5), sandbox=False)
+    async with node.recipe(PACK):
+        assert await node.launch("batch", box("main", 4)) == [0]
+
+
 async def test_without_time_left_the_connection_begins_no_plan_for_a_waiting_pod(node, monkeypatch):
     """Even the start of a plan is costly, and after a reboot, a thousand pods may have no sandbox."""
     async with node.recipe():
