@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 LIMIT_SECONDS = 50.0
-"""Only a hang takes this long, even on a busy machine.
+"""Only a hang takes this long, because the event loop's clock ignores waits for a CPU (``virtual_time``).
 
 The daemon repeats some work every minute, such as reading other plugins' devices. The limit is clearly below
 that, so that a test which waits for such a period by mistake always fails, instead of racing with it.
