@@ -335,3 +335,14 @@ async def test_a_container_may_end_while_others_get_new_cpus(monkeypatch) -> Non
     await changing
     held = {name: holding.cpus - lost for (_, name), holding in runtime.plugin.ledger.holdings.items()}
     assert {name: len(cpus) for name, cpus in held.items()} == {first.name: 2, last.name: 2}
+
+
+def test_a_pod_that_is_planned_again_counts_as_one_choice_by_scores(monkeypatch):
+    monkeypatch.setattr("numaplace.daemon.features.pinning.holdings.is_decided_by_scores", lambda *_: True)
+    choices = []
+    monkeypatch.setattr(NriReport, "decided_by_scores", lambda _, strategy: choices.append(strategy))
+    holdings, amounts = plugin(Path("none")).holdings, {"cpu": 2000, "memory": 1 << 30}
+    for uid in ("a", "a", "b"):
+        spec = requested.Pod(uid, "default", uid, (requested.Container("main", amounts, amounts),))
+        holdings.plan_for(spec, "main", interrupt=lambda: None)
+    assert len(choices) == 2
