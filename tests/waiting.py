@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable
 from typing import Any
 
 LIMIT_SECONDS = 50.0
-"""Only a hang takes this long, even on a busy machine.
+"""Only a hang takes this long, because the event loop's clock ignores waits for a CPU (``virtual_time``).
 
 The daemon repeats some work every minute, such as reading other plugins' devices. The limit is clearly below
 that, so that a test which waits for such a period by mistake always fails, instead of racing with it.
@@ -19,9 +18,10 @@ async def until(
     condition: Callable[[], Any], what: str = "the condition", *, limit_seconds: float = LIMIT_SECONDS
 ) -> Any:
     """Poll the condition, which may be async, and return its first true value. Pauses grow, to save CPU."""
-    started = time.monotonic()
+    clock = asyncio.get_running_loop().time
+    started = clock()
     while not (value := await found if asyncio.iscoroutine(found := condition()) else found):
-        waited = time.monotonic() - started
+        waited = clock() - started
         assert waited < limit_seconds, f"timed out after {limit_seconds} s waiting for {what}"
         await asyncio.sleep(min(0.005 + waited / 10, 0.05))
     return value
