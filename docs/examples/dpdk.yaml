@@ -1,4 +1,5 @@
-# A DPDK pod with a VF, exclusive CPUs and hugepages (docs/steering.md). Needs Multus and the SR-IOV CNI plugin.
+# A DPDK pod with a VF, exclusive CPUs and hugepages (docs/steering.md). Needs cgroup v2, Multus and the SR-IOV CNI
+# plugin. e2e/guest runs the pod in smaller sizes on the host's network; the attachment has not run with Multus.
 apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinition
 metadata:
@@ -18,13 +19,22 @@ metadata:
 spec:
   containers:
     - name: main
-      # An image of yours with DPDK.
+      # An image of yours with dpdk-testpmd, and the driver of your NIC.
       image: registry.example.com/dpdk
       command: [sh, -c]
       args:
-        - >-
-          exec dpdk-testpmd -l "$(cat /sys/fs/cgroup/cpuset.cpus.effective)" -a "$PCIDEVICE_INTEL_COM_SRIOV_DPDK"
-          -- --forward-mode=macswap
+        - |
+          # Number the cores from 0: with -l, DPDK's default build refuses CPUs above 127.
+          lcores= next=0
+          for range in $(tr , ' ' </sys/fs/cgroup/cpuset.cpus.effective); do
+            for cpu in $(seq "${range%-*}" "${range#*-}"); do
+              lcores=$lcores,$next@$cpu
+              next=$((next + 1))
+            done
+          done
+          # Without --stats-period, testpmd exits when its standard input ends.
+          exec dpdk-testpmd --lcores "${lcores#,}" -a "$PCIDEVICE_INTEL_COM_SRIOV_DPDK" \
+            -- --forward-mode=macswap --total-num-mbufs=65536 --stats-period=10
       securityContext:
         capabilities: {add: [IPC_LOCK]}
       resources:

@@ -84,6 +84,11 @@ class Guest:
         online = parse_cpulist(self.agent.read(f"{base}/online"))
         return {node: parse_cpulist(self.agent.read(f"{base}/node{node}/cpulist")) for node in sorted(online)}
 
+    def free_hugepages(self) -> list[int]:
+        """The number of free pages of 2 MiB on each NUMA node, as the kernel says."""
+        counts = self.agent.read("/sys/devices/system/node/node*/hugepages/hugepages-2048kB/free_hugepages")
+        return [int(count) for count in counts.split()]
+
     def unbind_vfio(self, address: str) -> None:
         """Give a VF back to its network driver."""
         self.agent.shell(

@@ -7,6 +7,7 @@
 #   base, app, payload        its disks: the layers of the image of the Dockerfile, and kubelet, containerd, runc,
 #                             agent and kernel modules
 #   image                     the image's archive, to run the daemon as a container
+#   dpdk                      the archive of an image with dpdk-testpmd (dpdk.sh)
 #   agent                     the file, which is also the workload
 #   helm                      the file
 set -euo pipefail
@@ -14,6 +15,7 @@ cd "$(dirname "$0")"
 cache=${NUMAPLACE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/numaplace}/e2e
 
 packages=$(./packages.sh)
+dpdk=$(./dpdk.sh "$packages")
 cluster=$(../cluster/build.sh kubelet containerd helm)
 image=$(../cluster/image.sh)
 built() { sed -n "s/^$1=//p" <<<"$cluster"; }
@@ -26,6 +28,7 @@ if [ ! -x "$agent" ]; then
 fi
 
 printf 'packages=%s\nimage=%s\nagent=%s\nhelm=%s\n' "$packages" "$image" "$agent" "$(built helm)"
+echo "dpdk=$dpdk"
 containerd=$(built containerd)
 ../../.venv/bin/python images.py "$packages" "$cache" "$image" init.sh agent="$agent" kubelet="$(built kubelet)" \
     containerd="$containerd/containerd" containerd-shim-runc-v2="$containerd/containerd-shim-runc-v2" ctr="$containerd/ctr"

@@ -23,7 +23,7 @@ class NumaNode:
     ``ports`` is the number of ports of one igb NIC, each a PF with seven VFs. ``displays`` are QEMU's display
     adapters. ``switches`` replaces both by that many PCIe switches, each with a single-port NIC and a display
     adapter. With ``later``, the firmware assigns the NUMA node a CPU that is not plugged in yet, so the
-    kernel reserves an id for it.
+    kernel reserves an id for it. ``hugepages`` is the number of pages of 2 MiB, which are part of its memory.
     """
 
     cpus: int = 2
@@ -32,6 +32,7 @@ class NumaNode:
     ports: int = 2
     displays: tuple[str, ...] = ()
     switches: int = 0
+    hugepages: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +49,8 @@ class Machine:
     memory_slots: int = 0
     # systemd is the first process, and the cgroup driver of containerd and the kubelet.
     systemd: bool = False
+    # Each port of the NICs is connected to a Unix socket (wire.py).
+    wired: bool = False
 
     @property
     def cpus(self) -> int:
@@ -63,6 +66,9 @@ class Machine:
         give up.
         """
         arguments = f"possible_cpus={self.cpus} mitigations=off no_timer_check intel_iommu=on"
+        if any(node.hugepages for node in self.nodes):
+            pages = ",".join(f"{number}:{node.hugepages}" for number, node in enumerate(self.nodes))
+            arguments += f" hugepagesz=2M hugepages={pages}"
         # The kernel passes an argument that it does not know to init.sh, as a variable.
         return f"{arguments} with_systemd=1" if self.systemd else arguments
 
@@ -156,10 +162,22 @@ class Machine:
                 more = port + 1 < node.ports
                 several = ",multifunction=on" if node.ports > 1 else ""
                 several += ",x-pcie-ari-nextfn-1=on" if more else ""
-                yield from ("-device", f"igb,id=pf{number}.{port},bus={nic.bus},addr=0.{port}{several}")
+                card = f"igb,id=pf{number}.{port},bus={nic.bus},addr=0.{port}{several}"
+                yield from ("-device", f"{card},netdev={wire_name(number, port)}" if self.wired else card)
         for display in node.displays:
             slot = _slot(root, next(slots), 16 * number)
             yield from (*slot.arguments, "-device", f"{display},bus={slot.bus}")
+
+
+def wire_name(node: int, port: int) -> str:
+    """The name of a port's socket, which is beside that of QEMU's monitor."""
+    return f"wire{node}.{port}"
+
+
+def _wires(machine: Machine, folder: Path) -> Iterator[str]:
+    for port in machine.ports():
+        name = wire_name(*port)
+        yield from ("-netdev", f"stream,id={name},server=on,addr.type=unix,addr.path={folder / name}")
 
 
 def _switch(root: str, number: int, chassis: int, *cards: str) -> Iterator[str]:
@@ -217,6 +235,7 @@ def command(
         *("-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", "stdio"),
         *("-qmp", f"unix:{control},server=on,wait=off"),
         *machine.arguments(),
+        *(_wires(machine, control.parent) if machine.wired else ()),
         *drives,
         *("-netdev", f"user,id=management,restrict=on{forwards}"),
         *("-device", "virtio-net-pci,netdev=management,bus=pcie.0,romfile="),

@@ -37,6 +37,7 @@ ASK_SECONDS = 0.5
 PATIENCE_SECONDS = 60
 WORKLOAD = "localhost/probe:e2e"
 _RUNTIME_SOCKET = "/run/containerd/containerd.sock"
+_CGROUP = "/sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)"
 
 _CONTAINERD = f"""
 version = 4
@@ -97,10 +98,13 @@ class Runtime:
         agent = self._agent
         agent.write("/etc/containerd.toml", f"{_CONTAINERD}    SystemdCgroup = {json.dumps(self._systemd)}\n")
         self._launch()
-        agent.write(
-            "/run/workload.tar", one_program_image(WORKLOAD, workload, entrypoint=("/agent", "probe"))
-        )
-        self.ctr("images", "import", "/run/workload.tar")
+        self.import_image(one_program_image(WORKLOAD, workload, entrypoint=("/agent", "probe")))
+
+    def import_image(self, archive: bytes) -> None:
+        path = "/run/image.tar"
+        self._agent.write(path, archive)
+        self.ctr("images", "import", path)
+        self._agent.run("rm", path)
 
     def restart(self) -> None:
         """Kill containerd and start it again. Containers keep running."""
@@ -238,11 +242,15 @@ class GuestNode:
 
     def given(self, pod: str, container: str) -> Inside:
         """Return the container's own view, from the report in its log."""
-        pattern = f"/var/log/pods/default_{pod}-{NODE_NAME}_*/{container}/*.log"
-        log = until(lambda: self.guest.agent.read(pattern), f"the report of {pod}", limit_seconds=120)
-        # The container runtime's own format: time, stream, whether the line is complete, line.
-        text = "".join(line.split(" ", 3)[3] for line in log.splitlines())
+        text = until(lambda: self.output(pod, container), f"the report of {pod}", limit_seconds=120)
         return Inside(**json.loads(text))
+
+    def output(self, pod: str, container: str) -> str:
+        """Return what the container has printed so far."""
+        log = self.guest.agent.read(f"/var/log/pods/default_{pod}-{NODE_NAME}_*/{container}/*.log")
+        # The container runtime's own format: time, stream, F if the line is complete or else P, line.
+        entries = re.findall(r"(?m)^\S+ \S+ ([FP]) (.*)\n", log)
+        return "".join(f"{text}\n" if tag == "F" else text for tag, text in entries)
 
     def bound(self, pod: str) -> Bound:
         """Return the kernel's view of the process of the pod's first container."""
@@ -255,10 +263,15 @@ class GuestNode:
             pages[int(node)] += int(count)
         return Bound(parse_cpulist(allowed["Cpus"]), parse_cpulist(allowed["Mems"]), pages)
 
+    def cpuset(self, pod: str) -> tuple[frozenset[int], frozenset[int]]:
+        """The CPUs and memory nodes of the cgroup of the pod's first container. Its threads may use fewer."""
+        files = f"{_CGROUP}/cpuset.cpus.effective {_CGROUP}/cpuset.mems.effective"
+        cpus, memory_nodes = self._with_pid(pod, f"cat {files}").split()
+        return parse_cpulist(cpus), parse_cpulist(memory_nodes)
+
     def cpu_quotas(self, pod: str) -> list[str]:
         """The CFS quotas of the pod's first container and of the pod: microseconds, or ``max``."""
-        group = "/sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)"
-        return self._with_pid(pod, f"cut -d' ' -f1 {group}/cpu.max {group}/../cpu.max").split()
+        return self._with_pid(pod, f"cut -d' ' -f1 {_CGROUP}/cpu.max {_CGROUP}/../cpu.max").split()
 
     def crash(self, pod: str) -> None:
         """Kill the process of the pod's first container."""

@@ -6,6 +6,7 @@
 #   root/      QEMU with igb NICs that have VFs (bookworm's own is too old: backports), squashfs tools, busybox, runc
 #   kernel/    a kernel with its modules; the -cloud kernel lacks igb, igbvf and vfio-pci
 #   systemd/   systemd, as a layer below the root file system of the guests that boot it
+#   dpdk/      dpdk-dev, of which dpdk.sh makes an image
 #   versions   what was unpacked
 set -euo pipefail
 self=$(realpath "$0")
@@ -59,10 +60,16 @@ run apt-get "${options[@]}" -o "Dir::Cache::Archives=$scratch/systemd" install -
 for package in "$scratch"/systemd/*.deb; do
     dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$scratch/new/systemd"
 done
-for package in "$scratch"/apt/archives/*.deb "$scratch"/kernel/*.deb "$scratch"/systemd/systemd_*.deb; do
+mkdir -p "$scratch/dpdk/partial"
+run apt-get "${options[@]}" -o "Dir::Cache::Archives=$scratch/dpdk" install --yes --download-only dpdk-dev
+for package in "$scratch"/dpdk/*.deb; do
+    # Headers and static libraries are most of what it depends on.
+    [[ $package == */lib*-dev_* ]] || dpkg -x "$package" "$scratch/new/dpdk"
+done
+for package in "$scratch"/{apt/archives/*,kernel/*,systemd/systemd_*,dpdk/dpdk-dev_*}.deb; do
     dpkg-deb --show --showformat='${Package} ${Version}\n' "$package"
 done >"$scratch/new/versions"
-rm -rf "$scratch"/new/{root,systemd}/usr/share/{doc,man,locale,icons}
+rm -rf "$scratch"/new/{root,systemd,dpdk}/usr/share/{doc,man,locale,icons}
 mv "$scratch/new" "$target.part"
 mv "$target.part" "$target"
 say "packages: done in $((SECONDS - started)) s, $(du -sm "$target" | cut -f1) MB: $(grep -E '^(qemu-system-x86|linux-image[^ ]*|runc) ' "$target/versions" | tr '\n' ',')"
