@@ -11,6 +11,7 @@ from cluster.fresh import GPU_OPERATOR, SRIOV_OPERATOR, Fresh, Operator
 from cluster.manual import Section, add_values, wait_until_attached
 from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, VF
+from harness.pods import Pod
 from harness.waiters import until
 
 PAGE = "docs/operators.md"
@@ -111,9 +112,10 @@ def test_to_numaplace_and_back(with_plugins: Fresh, number: int, starts_attached
     fresh.shell(f"kubectl uncordon {node.name}")
     assert not node.daemon_pods()
     remaining = {name: node.hardware.count(name) - used for name, used in ((NVIDIA, 2), (VF, 1))}
-    (large,) = fresh.run(node, remaining)
+    node.create(Pod.of("large", remaining))
+    fresh.shell("kubectl wait --for=condition=Ready pod/large --timeout=4m")
     assert holdings(with_gpu, of_numaplace) == before
-    fresh.shell(f"kubectl delete pod {large} {of_numaplace} --grace-period=1")
+    fresh.shell(f"kubectl delete pod large {of_numaplace} --grace-period=1")
 
     (fresh.checkout / "values.yaml").write_text(usual_values)
     fresh.shell("helm upgrade numaplace charts/numaplace -n numaplace -f values.yaml --wait")

@@ -5,7 +5,7 @@
 bind-rank: e2e/guest/test_guest_switches.py::test_the_wrapper_runs_each_rank_on_the_cpus_of_its_gpu
 config.yaml: e2e/cluster/test_plain_manifests.py::test_the_example_configuration_spreads_vfs_and_serves_widgets
 daemonset.yaml: e2e/cluster/test_plain_manifests.py::test_the_example_daemon_set_serves_and_packs
-dpdk.yaml: e2e/operators/test_definitions.py
+dpdk.yaml: e2e/guest/test_guest_dpdk.py
 kind: e2e/cluster/test_quickstart.py::test_the_page
 namespace.yaml: e2e/cluster/test_guide.py::test_the_readme_then_the_upgrade_then_the_removal
 nvidia-smi-topo.txt: tests/docs/test_commands.py::test_command_works
