@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
@@ -16,16 +16,19 @@ from harness.waiters import until
 
 ADMITTED = "admitted"
 PODS_AT_ONCE = 3
+_GPU_AND_VF = {NVIDIA: 1, VF: 1}
 
 
 @contextmanager
-def stream_of_pods(fresh: Fresh, node: NodeSite) -> Iterator[list[str]]:
-    """Run pods with a GPU and a VF. Yield the outcomes so far: ``ADMITTED``, or the kubelet's message."""
+def stream_of_pods(
+    fresh: Fresh, node: NodeSite, limits: Mapping[str, str | int] = _GPU_AND_VF
+) -> Iterator[list[str]]:
+    """Run pods with these limits. Yield the outcomes so far: ``ADMITTED``, or the kubelet's message."""
     over, outcomes = threading.Event(), []
 
     def run() -> None:
         while not over.is_set():
-            outcomes.append(_outcome_of_a_pod(fresh, node))
+            outcomes.append(_outcome_of_a_pod(fresh, node, limits))
 
     with ThreadPoolExecutor(PODS_AT_ONCE) as pool:
         threads = [pool.submit(run) for _ in range(PODS_AT_ONCE)]
@@ -43,8 +46,8 @@ def wait_for_new_pod(outcomes: list[str]) -> None:
     until(lambda: len(outcomes) > created, "another pod of the stream")
 
 
-def _outcome_of_a_pod(fresh: Fresh, node: NodeSite) -> str:
-    api, pod = fresh.site.api, Pod.of(unique("stream"), {NVIDIA: 1, VF: 1})
+def _outcome_of_a_pod(fresh: Fresh, node: NodeSite, limits: Mapping[str, str | int]) -> str:
+    api, pod = fresh.site.api, Pod.of(unique("stream"), limits)
     path = f"/api/v1/namespaces/default/pods/{pod.name}"
 
     def kubelets_status() -> Json | None:

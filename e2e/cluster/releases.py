@@ -1,7 +1,12 @@
-"""The releases, from their table in CONTRIBUTING.md. As a program, it prints their commits."""
+"""The releases, from their table in CONTRIBUTING.md.
+
+As a program, it prints the commits whose images the tests need: all, or those of the versions in
+``NUMAPLACE_E2E_RELEASES``.
+"""
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -44,4 +49,5 @@ def released_chart(version: str, directory: Path) -> Path:
 
 
 if __name__ == "__main__":
-    print(*(release.commit for release in RELEASES.values()))
+    versions = os.environ.get("NUMAPLACE_E2E_RELEASES", "").split() or RELEASES
+    print(*(RELEASES[version].commit for version in versions))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -269,30 +270,72 @@ def test_with_attached_plugins_and_an_older_kubelet(fresh: Fresh, release: str, 
     assert fresh.plugin_containers(*operators) == plugins
 
 
-@pytest.mark.parametrize("release", releases_since("0.6.0"))
-def test_no_pod_of_a_stream_fails_in_the_upgrade_or_the_rollback(fresh: Fresh, release: str) -> None:
+def upgrade_and_roll_back(
+    fresh: Fresh,
+    release: str,
+    config: dict[str, object],
+    stream_limits: dict[str, str | int],
+    check: Callable[[NodeSite], None],
+) -> None:
+    """Do both under a stream of pods on each node. ``check`` runs with each version, the old one first."""
     nodes, operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
     for operator in operators:
         fresh.deploy(operator)
     plugins = fresh.plugin_containers(*operators)
     fresh.shell("kubectl label nodes --all numaplace.io/enabled=true")
-    install(fresh, release, {}, tag=f"released-{release}", goal="pack")
+    install(fresh, release, config, tag=f"released-{release}", goal="pack")
     for node in nodes:
         wait_until_attached(fresh, *operators, node=node)
+        check(node)
     steps = (
         (f"upgrade numaplace charts/numaplace {SAME_FILE} --set image.tag={__version__}", __version__),
         ("rollback numaplace", release),
     )
 
     with ExitStack() as stack:
-        streams = [stack.enter_context(stream_of_pods(fresh, node)) for node in nodes]
+        streams = [stack.enter_context(stream_of_pods(fresh, node, stream_limits)) for node in nodes]
         for command, version in steps:
             fresh.shell(f"helm {command} -n numaplace")
             wait_for_daemons(fresh, version)
             for node, outcomes in zip(nodes, streams, strict=True):
                 wait_until_attached(fresh, *operators, node=node)
                 wait_for_new_pod(outcomes)
+                check(node)
 
     print(f"pods on each node: {[len(outcomes) for outcomes in streams]}")
     assert [set(outcomes) for outcomes in streams] == [{ADMITTED}] * len(nodes)
     assert fresh.plugin_containers(*operators) == plugins
+
+
+@pytest.mark.parametrize("release", releases_since("0.6.0"))
+def test_no_pod_of_a_stream_fails_in_the_upgrade_or_the_rollback(fresh: Fresh, release: str) -> None:
+    upgrade_and_roll_back(fresh, release, {}, {NVIDIA: 1, VF: 1}, check=lambda _: None)
+
+
+@pytest.mark.parametrize("release", releases_since("0.9.0"))
+def test_cpus_and_memory_stay_bound_beside_a_stream(fresh: Fresh, release: str) -> None:
+    """Each version adds a pod, and must leave the pods of the other versions as they are."""
+    pinned = {node.name: {} for node in fresh.site.nodes}
+
+    def binding(pod: str) -> tuple[str, frozenset[int], str]:
+        large, container = fresh.container(pod)
+        return container, large.cpus(container), large.memory_nodes(container)
+
+    def add_a_pod(node: NodeSite) -> None:
+        (pod,) = fresh.run(node, limits(1))
+        (home,) = fresh.numa_nodes(pod)
+        _, cpus, memory = pinned[node.name][pod] = binding(pod)
+        assert (len(cpus), memory) == (1, str(home))
+        assert {one: binding(one) for one in pinned[node.name]} == pinned[node.name]
+
+    nri = {"mode": "exclusive", "reservedCPUs": "0,8", "memory": True}
+    upgrade_and_roll_back(fresh, release, {"nri": nri, "placement": {"scope": "pod"}}, limits(1), add_a_pod)
+
+    for node in fresh.site.nodes:
+        exclusive = frozenset().union(*(cpus for _, cpus, _ in pinned[node.name].values()))
+        (sharing,) = fresh.run(node, {"cpu": "10m"})
+        assert len(exclusive) == 3
+        until(
+            lambda sharing=sharing, exclusive=exclusive: fresh.cpus(sharing) == ALL - exclusive,
+            "the stream's CPUs to be shared again",
+        )
