@@ -120,5 +120,7 @@ def test_to_numaplace_and_back(with_plugins: Fresh, number: int, starts_attached
     (fresh.checkout / "values.yaml").write_text(usual_values)
     fresh.shell("helm upgrade numaplace charts/numaplace -n numaplace -f values.yaml --wait")
     fresh.shell(f"kubectl label node {node.name} numaplace.io/enabled=true")
+    until(node.daemon_pods, "the daemon's pod")
+    fresh.shell(f"kubectl -n numaplace wait --for=condition=Ready pod/{node.daemon_pod()} --timeout=2m")
     wait_until_attached(fresh, GPU_OPERATOR, PLAIN_SRIOV, node=node)
     assert_pods_are_packed(fresh, node, with_gpu)

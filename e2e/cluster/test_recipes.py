@@ -45,10 +45,11 @@ def test_on_delete_replaces_a_daemon_only_on_request(fresh: Fresh) -> None:
     assert (len(node.daemon_pods()), node.daemon_pod()) == (1, daemon)
     page.run("delete pod")
     until(node.daemon_pods, "the new daemon's pod")
-    fresh.shell("kubectl -n numaplace wait --for=condition=Ready pod -l app.kubernetes.io/name=numaplace")
+    fresh.shell(f"kubectl -n numaplace wait --for=condition=Ready pod/{node.daemon_pod()} --timeout=2m")
     page.run()
     fresh.wait_for_devices(NVIDIA)
-    until(lambda: '"plugin-attached"' in fresh.shell("kubectl numaplace doctor n1 -o json || true").out, "it")
+    findings = f"kubectl numaplace doctor {node.name} -o json || true"
+    until(lambda: '"plugin-attached"' in fresh.shell(findings).out, "the daemon to attach")
     (new,) = fresh.run(node, {NVIDIA: 1})
     assert fresh.numa_nodes(new) != fresh.numa_nodes(running)
 
