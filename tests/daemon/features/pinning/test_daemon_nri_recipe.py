@@ -276,6 +276,22 @@ async def test_the_scope_decides_whether_containers_on_two_numa_nodes_are_a_spli
         assert [(one["pod"], one["container"]) for one in (await page(served))["split"]] == split
 
 
+async def test_split_pods_are_listed_by_name(node):
+    async with node.recipe() as served:
+        for name in "ab":
+            await node.launch(name, box("main", 3))
+        await node.launch("z", box("first", 3), box("second", 3))
+        await node.delete("a")
+        await node.launch("m", box("first", 3), box("second", 2))
+        assert [one["pod"] for one in (await page(served))["split"]] == ["m", "z"]
+
+
+async def test_memory_that_is_not_to_be_bound_is_no_fault(node):
+    async with node.serving("exclusive", nri={"reservedCPUs": "0,8"}) as served:
+        await node.launch("a", box("main", 2))
+        assert await complaints(served) == []
+
+
 @pytest.mark.parametrize(("scope", "container"), [("pod", ""), ("container", "main")])
 async def test_a_split_pod_is_listed_while_it_runs_and_recreating_it_helps(node, scope, container):
     wide = ("wide", box("main", 5, {VF: 1}))
