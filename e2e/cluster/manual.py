@@ -5,13 +5,17 @@ from __future__ import annotations
 import re
 from collections import deque
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 import yaml
-from cluster.fresh import Fresh, Operator
 from cluster.shell import REPOSITORY, Bash
 from cluster.testsite import NodeSite, merged
 from docs.doc_commands import blocks, excerpts, shows
 from harness.waiters import until
+
+if TYPE_CHECKING:
+    # It needs the generated code of the runtime's protocol, which the tests on kind lack.
+    from cluster.fresh import Fresh, Operator
 
 
 class Commands:
