@@ -14,12 +14,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-import time
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from harness.pods import unique
-from harness.process import Process
+from harness.process import Process, cpu_seconds_of
 from harness.waiters import until
 
 _MOUNT = Path("/sys/fs/cgroup")
@@ -79,7 +78,7 @@ class WeightedNode:
     def cpu_seconds(self, group: str) -> float:
         """Return the CPU time that the group's present processes have used."""
         pids = map(int, (self._directory / group / "cgroup.procs").read_text().split())
-        return sum(time.clock_gettime(_cpu_clock(pid)) for pid in pids)
+        return sum(map(cpu_seconds_of, pids))
 
     @contextlib.contextmanager
     def saturated(self) -> Iterator[None]:
@@ -92,11 +91,6 @@ class WeightedNode:
                 # Otherwise two jobs may share a core for a while, and leave the other one to the daemon.
                 os.sched_setaffinity(job.pid, {core})
             yield
-
-
-def _cpu_clock(pid: int) -> int:
-    """Return Linux's result of ``clock_getcpuclockid``. /proc counts only in steps of 10 ms."""
-    return ~pid << 3 | 2
 
 
 def _job(core: int) -> str:

@@ -11,6 +11,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 
+def cpu_seconds_of(pid: int) -> float:
+    """Return the CPU time of all threads of a process so far.
+
+    The clock's id is Linux's result of ``clock_getcpuclockid``. /proc counts only in steps of 10 ms.
+    """
+    return time.clock_gettime(~pid << 3 | 2)
+
+
 class Process:
     """One command. Output is appended to ``log``; the kernel kills it if the test process dies.
 
@@ -40,8 +48,7 @@ class Process:
 
     @property
     def cpu_ms(self) -> float:
-        """The CPU time of all its threads so far. The clock's id is that of ``clock_getcpuclockid``."""
-        return 1000 * time.clock_gettime(~self.pid << 3 | 2)
+        return 1000 * cpu_seconds_of(self.pid)
 
     def signal(self, number: signal.Signals) -> None:
         self._popen.send_signal(number)
