@@ -18,6 +18,7 @@ from kubectl_numaplace.console import Console
 from kubectl_numaplace.errors import CommandError, UsageError
 from kubectl_numaplace.kubectl import Kubectl
 from kubectl_numaplace.session import NoDaemonError, Session
+from kubectl_numaplace.signals import interrupt_on_signals
 from kubectl_numaplace.usage import help_of
 
 HANDLERS: Mapping[str, Callable[[Session], int]] = {
@@ -44,10 +45,7 @@ _DATA_AGE = re.compile(r"\n+The data is up to \S+ s old\. Newer pods may be miss
 
 
 def main() -> int:
-    for number in signal.Signals:
-        # nohup ignores SIGHUP, and Windows lacks it.
-        if number.name in ("SIGTERM", "SIGHUP") and signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(number, signal.default_int_handler)
+    interrupt_on_signals()
     if isinstance(sys.stdout, io.TextIOWrapper):
         # The daemons' output passes unchanged in any locale.
         sys.stdout.reconfigure(encoding="utf-8", errors="replace")
