@@ -8,6 +8,8 @@ RUNS   := $(VENV)/.runs
 STAMP  := $(VENV)/.installed
 UV     := $(BIN)/python requirements/uv_as_pip.py
 INSTALL := $(UV) pip install --quiet --python $(BIN)/python
+# More processes gain little, and each takes memory. In a container, nproc also counts cores beyond its CPU limit.
+CORES  := $(shell cores=$$(nproc); echo $$((cores < 8 ? cores : 8)))
 
 .PHONY: demo test coverage chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-managers e2e-operators e2e-short e2e-vendors check fix bench study proto schema lock lowest record clean
 
@@ -27,7 +29,7 @@ $(RUNS): requirements/run.lock requirements/build.lock pyproject.toml | $(BIN)/u
 # Tests start many processes that write no bytecode. numaplace imports none of the generated Kubernetes classes.
 $(STAMP): $(RUNS) requirements/dev.lock | $(BIN)/uv
 	$(INSTALL) --require-hashes -r requirements/dev.lock
-	$(BIN)/python -m compileall -q -j 0 -x '/kubernetes/.*client/(api|models)/[^_]' $(VENV)/lib
+	$(BIN)/python -m compileall -q -j $(CORES) -x '/kubernetes/.*client/(api|models)/[^_]' $(VENV)/lib
 	touch $@
 
 demo: $(RUNS)
@@ -37,7 +39,7 @@ demo: $(RUNS)
 # takes seconds of CPU time. A file's tests stay together. The full run has fewer workers, because many of its tests
 # start processes of their own.
 EXTRA_WORKERS := $(if $(NUMAPLACE_TEST_SEEDS),3,5)
-WORKERS ?= $(shell echo $$(($$(nproc) + $(EXTRA_WORKERS))))
+WORKERS ?= $(shell echo $$(($(CORES) + $(EXTRA_WORKERS))))
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
 PARALLEL := -n $(WORKERS) --dist loadfile
 
@@ -59,7 +61,7 @@ endif
 # Lines and branches of plugin/ that the tests, or those of T, do not run. Their child processes count.
 coverage: $(STAMP)
 	$(BIN)/coverage erase
-	$(BIN)/coverage run -m pytest $(or $(T),-n $$(nproc) --dist loadfile tests)
+	$(BIN)/coverage run -m pytest $(or $(T),-n $(CORES) --dist loadfile tests)
 	$(BIN)/coverage combine --quiet
 	$(BIN)/coverage report
 

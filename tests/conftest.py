@@ -1,4 +1,4 @@
-"""Virtual time, repeatable property tests, directories with short paths, and less overhead per test."""
+"""A fixed environment, virtual time, repeatable property tests, short paths, and less overhead per test."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from _pytest.runner import runtestprotocol
 from effort import EFFORT, examples
 from hypothesis import HealthCheck, settings
 from in_memory import short_folder
+from isolation import isolate
 from virtual_time import VirtualTimeLoop
+
+isolate()
 
 # Collecting tests creates almost no garbage.
 gc.disable()
@@ -27,11 +30,6 @@ with suppress(OSError):
 
 # pytest-asyncio and ``asyncio.run`` both create their event loops with this function.
 mock.patch("asyncio.events.new_event_loop", VirtualTimeLoop).start()
-
-# Each API client would take 30 ms to load the system's certificate authorities.
-os.environ["SSL_CERT_FILE"] = os.devnull
-# As the command line does: gRPC's threads would log closed connections between the tests.
-os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
 
 # Each run draws the same examples, so failures are reproducible. Slowness on a busy machine is no failure.
 settings.register_profile(

@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 import pytest
 import yaml
@@ -267,12 +266,11 @@ def test_what_may_register_is_enough(tmp_path):
 
 
 @pytest.mark.parametrize("link", [False, True], ids=["spelled differently", "through a link"])
-def test_the_kubelets_folder_by_another_path_is_refused(link, tmp_path):
-    with TemporaryDirectory(dir="/tmp") as short:
-        Path(short, "link").symlink_to(f"{short}/plugins")
-        other = f"{short}/link" if link else f"{short}/x/../plugins"
-        text = f"relay: {{directory: {other}}}\nkubelet: {{devicePluginDirectory: {short}/plugins}}"
-        (problem,) = problems(tmp_path, text)
+def test_the_kubelets_folder_by_another_path_is_refused(link, root):
+    (root / "link").symlink_to(root / "plugins")
+    other = f"{root}/link" if link else f"{root}/x/../plugins"
+    text = f"relay: {{directory: {other}}}\nkubelet: {{devicePluginDirectory: {root}/plugins}}"
+    (problem,) = problems(root, text)
     assert f"relay.directory: {other} is kubelet.devicePluginDirectory" in problem
 
 

@@ -58,8 +58,7 @@ async def test_the_command_becomes_ready_and_exits_with_0_on_sigterm(tmp_path):
             return (await fetch(port, "/readyz"))[0] == 200
 
     with site.api.serving():
-        env = {name: value for name, value in os.environ.items() if not name.startswith("KUBERNETES_")}
-        env["KUBECONFIG"] = str(site.write_kubeconfig())
+        env = os.environ | {"KUBECONFIG": str(site.write_kubeconfig())}
         gate = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "numaplace", "gate", *flags, env=env
         )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import tempfile
 from pathlib import Path
 
 import pytest
@@ -11,12 +10,12 @@ from numaplace.adapters.kubelet.connections import closed_connections, kubelet_c
 
 
 @pytest.fixture
-def server():
-    with tempfile.TemporaryDirectory() as directory, socket.socket(socket.AF_UNIX) as listener:
-        listener.bind(f"{directory}/as bound.sock")
+def server(root):
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(f"{root}/as bound.sock")
         listener.listen()
         # A server in a container has bound another path than the daemon sees.
-        yield listener, Path(listener.getsockname()).rename(f"{directory}/seen.sock")
+        yield listener, Path(listener.getsockname()).rename(f"{root}/seen.sock")
 
 
 def test_a_connection_is_found_until_it_closes(server):
