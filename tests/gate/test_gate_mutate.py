@@ -129,6 +129,7 @@ def test_a_second_call_withdraws_the_terms_for_another_webhooks_preference():
             ["1", None, "1"],
         ),
         (pod_of(PINNED, {}), [None, None]),
+        (pod_of(GPU, metadata={"labels": {"numaplace.io/inject-marker": "false"}}), [None]),
     ],
 )
 def test_the_containers_that_get_the_marker(pod, markers):

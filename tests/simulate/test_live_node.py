@@ -69,6 +69,12 @@ def test_devices_that_share_hardware_are_together():
     assert (shared["kind"], alone["ids"]) == ("nic", ["z"])
 
 
+def test_a_pod_keeps_the_label_that_declines_the_marker():
+    spec = Pod("u", "default", "q", (Container("c", {A: 1}, {A: 1}),), declines_marker=True)
+    running = scenario_of(replace(NODE, specs={spec.key: spec})).parsed().running
+    assert {one.pod.name: one.pod.declines_marker for one in running} == {"p": False, "q": True}
+
+
 def test_what_numaplace_has_pinned():
     amounts = {CPU: 2000, MEMORY: GIB}
     spec = Pod("u", "default", "p", (Container("c", amounts, amounts),))  # type: ignore[arg-type]

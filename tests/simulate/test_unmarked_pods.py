@@ -21,11 +21,12 @@ def namespace(name="default", value="true"):
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {LABEL: value}}}
 
 
-def workloads(limits, *, kind="Deployment", where="default", **spec):
+def workloads(limits, *, kind="Deployment", where="default", labels=None, **spec):
     """Two objects with one pod each."""
     pod = {"containers": [{"name": "main", "resources": {"limits": limits}}], **spec}
+    template = {"metadata": {"labels": labels or {}}, "spec": pod}
     return [
-        {"kind": kind, "metadata": {"name": name, "namespace": where}, "spec": {"template": {"spec": pod}}}
+        {"kind": kind, "metadata": {"name": name, "namespace": where}, "spec": {"template": template}}
         for name in "ab"
     ]
 
@@ -91,12 +92,14 @@ def test_without_the_gate_the_note_asks_for_it(run):
 @pytest.mark.parametrize(
     "objects",
     [
+        workloads(CPUS, labels={LABEL: "false"}),
+        workloads(FRACTION, labels={LABEL: "false"}),
         workloads(CPUS | {MARKER: 0}),
         workloads(CPUS, kind="DaemonSet"),
         workloads(CPUS, nodeName="worker-1"),
         workloads({"cpu": "100m", "memory": "512Mi"}),
     ],
-    ids=["opted out", "DaemonSet", "nodeName", "little memory"],
+    ids=["label", "label and memory alone", "limit 0", "DaemonSet", "nodeName", "little memory"],
 )
 @pytest.mark.parametrize("labelled", [[], [namespace()]], ids=["unlabelled", "labelled"])
 def test_some_pods_get_neither_marker_nor_note(run, objects, labelled):
@@ -140,3 +143,13 @@ def test_a_manifest_for_live_nodes_names_the_label():
     text = "\n---\n".join(map(json.dumps, (namespace(), *workloads(CPUS))))
     (note,) = parse_manifests(text, source="m.yaml").notes
     assert note.startswith(f"m.yaml:1: ignoring the label {LABEL} of Namespace default: ")
+
+
+def test_the_pod_s_label_leaves_a_marker_in_its_own_limits(run):
+    assert homes(run(*workloads(CPUS | {MARKER: 1}, labels={LABEL: "false"}))) == SPREAD
+
+
+@pytest.mark.parametrize(("value", "expected"), [("false", UNSTEERED), ("true", SPREAD)])
+def test_the_short_form_has_the_label_too(run, value, expected):
+    pod = {"metadata": {"labels": {LABEL: value}}, "containers": [{"name": "main", **CPUS}]}
+    assert homes(run(namespace(), steps=[{"create": {"name": name, **pod}} for name in "ab"])) == expected

@@ -63,6 +63,8 @@ c.resources.limits.exists(name, c.resources.limits[name] != "0" && (
 - name: pod-is-scheduled
   expression: >-
     {{- include "numaplace.cel.isScheduled" . | nindent 4 }}
+- name: pod-has-not-opted-out
+  expression: object.metadata.?labels[?"numaplace.io/inject-marker"].orValue("") != "false"
 - name: pod-is-for-linux
   expression: >-
     object.spec.?os.?name.orValue("") != "windows" &&

@@ -216,6 +216,9 @@ class State(Endpoint, frozen=True):
       or was given, numaplace's node affinity ``pack``. The other replicas are in ``spread_replicas``.
     - ``batch_schedulers`` names the schedulers that have placed or admitted some of the ``pods``: ``KAI``,
       ``Kueue`` or ``Volcano``.
+    - ``opted_out`` are those ``pods`` that are without the marker on purpose (``core.scheduling.marker``).
+    - ``unsteered`` has a phrase for each group of running pods that steering has missed although it is on,
+      with their number and the cause.
     - ``claimed`` are the resources of DRA drivers.
     - ``served`` are the resources for which the kubelet calls numaplace as the device plugin.
     - ``vendor_chooses`` are the resources for which a vendor's plugin makes the final choice of devices.
@@ -269,6 +272,8 @@ class State(Endpoint, frozen=True):
     vendor_chooses: tuple[ResourceName, ...] = ()
     prefers_closest: bool | None = None
     without_plugin: dict[ResourceName, int] = {}  # noqa: RUF012 - msgspec copies it
+    opted_out: tuple[PodKey, ...] = ()
+    unsteered: tuple[str, ...] = ()
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

@@ -109,7 +109,9 @@ class GateUse(Record, frozen=True):
     - ``forbidden`` counts such requests from clients other than the gate.
     - ``unannounced`` counts consecutive Allocate calls for pods that the gate did not announce.
     - ``overdue`` counts consecutive announced pods that were not admitted in time.
-    - ``marked_init_containers`` names the pods that request the marker in an ordinary init container.
+    - ``marked_init_containers`` names the pods with a limit for the marker in an ordinary init container.
+    - ``zero_limits`` names the pods whose only limits for the marker are 0.
+    - ``marked_in_vain`` names the running pods that have the marker, but no resource to steer.
     - ``denied_pods`` names the pods for which the scheduler keeps choosing this node, although they do not
       fit.
     - ``unsteered`` has the running pods that were not steered, grouped by cause. If the cause is that a pod
@@ -130,6 +132,8 @@ class GateUse(Record, frozen=True):
     contradiction: str = ""
     ignored_waits: tuple[str, ...] = ()
     unsteered: tuple[UnsteeredPods, ...] = ()
+    zero_limits: tuple[str, ...] = ()
+    marked_in_vain: tuple[str, ...] = ()
 
 
 class Steering(Endpoint, frozen=True, omit_defaults=True):

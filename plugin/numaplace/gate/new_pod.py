@@ -152,8 +152,8 @@ def read_new_pod(body: bytes) -> NewPod:
     Raises ``ValueError`` if the body is not the AdmissionReview of a pod, or if the pod is too large.
     """
     request = decode(body, _Review).request
-    spec = request.object.spec
-    model = KnownPod(PodUid(""), "", "", spec).read()
+    spec, labels = request.object.spec, request.object.metadata.labels or ChoiceLabels()
+    model = KnownPod(PodUid(""), "", "", spec, declines_marker=labels.declines_marker).read()
     if model is None:
         raise ValueError("the pod's spec is malformed, or has too many containers or resources")
     return NewPod(request.uid, request.object.metadata, decode(spec, _Spec), model)

@@ -17,7 +17,7 @@ from numaplace.adapters.apiserver.objects import POD, KnownPod
 from numaplace.api.turn import WAIT_LABEL
 from numaplace.core.scheduling.batch import GANG_METADATA_KEYS, is_in_gang
 from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
-from numaplace.core.scheduling.marker import needed_plugins
+from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL, needed_plugins
 from numaplace.gate.review import Binding
 from numaplace.util.errors import PeerError, cut
 
@@ -174,7 +174,9 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
     extended = frozenset(name for name, amount in read.effective_limits.items() if "/" in name and amount)
     plugins = needed_plugins(read)
     message = next((one.message for one in status.conditions if one.type == "PodScheduled"), "")
-    metadata = {"namespace": known.namespace, "name": known.name, "uid": known.uid}
+    metadata: dict[str, object] = {"namespace": known.namespace, "name": known.name, "uid": known.uid}
+    if known.declines_marker:
+        metadata["labels"] = {INJECT_LABEL: DECLINED}
     for_daemon = {
         "metadata": metadata | {"creationTimestamp": known.created, "annotations": dict(known.annotations)},
         "spec": _Demand(spec.containers, spec.init_containers, spec.resources, spec.overhead),

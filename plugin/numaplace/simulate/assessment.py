@@ -190,13 +190,14 @@ class ObservedNode:
     ``unpinned`` lists the Guaranteed containers that request whole CPUs but have no exclusive CPUs. It maps
     each of them to the number of CPUs requested (``core.state.measures.unpinned_containers``).
     ``created_seconds`` has the pods' creation times, which give the order of the replay. ``vendors`` is as in
-    ``api.state.Plugins``.
+    ``api.state.Plugins``. The pods in ``opted_out`` get no marker in a replay.
     """
 
     view: NodeView
     unpinned: Mapping[PodKey, Mapping[str, int]]
     created_seconds: Mapping[PodKey, int]
     vendors: Mapping[ResourceName, str]
+    opted_out: frozenset[PodKey] = frozenset()
 
     def specs(self) -> Iterator[Pod]:
         """Yield Guaranteed specs for the pods with unpinned containers.
@@ -257,6 +258,10 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
     )
     scenario = scenario_of(live).parsed()
     options = view.cpu_policy.options.names if kind.static_cpus and view.cpu_policy else ()
+    running = (
+        replace(one, pod=replace(one.pod, declines_marker=one.pod.key in node.opted_out))
+        for one in scenario.running
+    )
     return replace(
         scenario,
         machine=_as_classified(scenario.machine, node),
@@ -264,7 +269,7 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
         # /state lacks the daemon's steering.kubeletVersions, so assume that steering is allowed on this
         # kubelet.
         kubelet_versions=(version,),
-        running=tuple(sorted(scenario.running, key=lambda one: node.created_seconds.get(one.pod.key, 0))),
+        running=tuple(sorted(running, key=lambda one: node.created_seconds.get(one.pod.key, 0))),
     )
 
 

@@ -125,3 +125,22 @@ def test_the_advice_works_for_each_named_pod(scope):
             assert turn.steps[-1].decision.requests[0].steered.mask == 0b10, unmarked
             assert is_injected(found) == needs_marker(unmarked, unmarked.containers[0], ignored=())
     assert named > 30
+
+
+@pytest.mark.parametrize(
+    ("containers", "is_in_vain"),
+    [
+        pytest.param([box(4, devices={MARKER: 1}), box(0.1, guaranteed=False)], True, id="a mesh's sidecar"),
+        pytest.param([box(4, devices={MARKER: 1}), box(0.1)], False, id="a Guaranteed sidecar"),
+        pytest.param([box(0.5, devices={MARKER: 1})], False, id="pinned memory"),
+        pytest.param([box(1, devices={MARKER: 1, VF: 1}, guaranteed=False)], False, id="a VF"),
+        pytest.param(
+            [box(1, devices={MARKER: 1, WITHOUT_NUMA: 1}, guaranteed=False)], True, id="no topology"
+        ),
+        pytest.param([box(1, devices={MARKER: 1, "a.io/b": 1}, guaranteed=False)], False, id="no plugin"),
+        pytest.param([box(1, devices={MARKER: 0}, guaranteed=False)], False, id="no marker"),
+    ],
+)
+def test_a_marker_that_has_nothing_to_steer(containers, is_in_vain):
+    node = Node(HARDWARE)
+    assert MarkerNeeds(node.model, node.snapshot(), SPREAD).is_in_vain(pod(*containers)) is is_in_vain

@@ -63,6 +63,8 @@ RECOMMENDED = {
     "pods": {},
     # The pods that have the label to wait for alignment.
     "waiting": [],
+    # The pods that have the label which declines the marker.
+    "optedOut": [],
     # The pods that are deleted after all have started.
     "deleted": [],
     # Like ``pods``, but created after those deletions.
@@ -300,6 +302,8 @@ class DescribedNode(VendorServer):
     def _next_manifest(self, name, limits):
         document = manifest(_pod(name, limits))
         document["metadata"]["uid"] = f"uid-{next(self._admissions)}"  # As the emulated kubelet numbers them.
+        if name in self._description["optedOut"]:
+            document["metadata"]["labels"] = {"numaplace.io/inject-marker": "false"}
         for container in document["spec"]["containers"]:
             container["resources"]["requests"] = container["resources"]["limits"]
         return document

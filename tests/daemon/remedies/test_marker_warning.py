@@ -12,6 +12,7 @@ from numaplace.core.model.names import MARKER
 from turn_requests import manifest
 
 FINDING = "steering pods-without-marker"
+LABEL = "numaplace.io/inject-marker"
 STORY = {
     "kubelet": {
         "topologyManagerPolicy": "single-numa-node",
@@ -38,6 +39,7 @@ async def run_unannounced(node, name, **metadata):
     await until(lambda: (new.namespace, name) in node.served.steerer.context.announced.pods)
     assert (await node.kubelet.admit(new)).admitted
     await node.served.listed(2)
+    return document | bound(document)
 
 
 async def assert_named(node, *names):
@@ -45,7 +47,8 @@ async def assert_named(node, *names):
     assessed, last_line = await node.text("assess"), (await node.text("doctor")).splitlines()[-1]
     details = [one["detail"] for key, one in (await node.warnings()).items() if key == FINDING]
     assert details == [", ".join(f"default/{name}" for name in names)] * bool(names)
-    assert bool(listed["off"]) == ("does not reach all pods" in assessed) == bool(names)
+    assert "is off" not in assessed + await node.text("nodes")
+    assert bool(listed["unsteered"]) == ("does not reach all pods" in assessed) == bool(names)
     assert last_line.endswith("no problem found") == (not names)
 
 
@@ -62,7 +65,7 @@ async def test_the_pods_are_the_same_after_a_restart(root):
 
 
 async def test_pods_that_the_gate_skips_or_that_opt_out_are_not_named(root):
-    async with described_node(root, STORY, {"pods": {"opted-out": {"cpu": 1, MARKER: 0}}}) as node:
+    async with described_node(root, STORY, {"pods": {"own": {"cpu": 1}}, "optedOut": ["own"]}) as node:
         for name, metadata in SKIPPED.items():
             await run_unannounced(node, name, **metadata)
         await assert_named(node)
@@ -73,3 +76,41 @@ async def test_the_advice_names_a_marker_that_the_node_lacks(root, is_served):
     changes = {"config": {"gate": {"marker": is_served}}, "pods": {"first": {"cpu": 1}}}
     async with described_node(root, STORY, changes) as node:
         assert ("set gate.marker: true" in (await node.warnings())[FINDING]["advice"]) != is_served
+
+
+async def test_the_label_acts_on_a_running_pod(root):
+    async with described_node(root, STORY) as node:
+        document, context = await run_unannounced(node, "web"), node.served.steerer.context
+        for value, named in (("false", ()), ("true", ("web",))):
+            before = context.announced.pods["default", "web"]
+            node.api.put(document | {"metadata": document["metadata"] | {"labels": {LABEL: value}}})
+            await until(lambda old=before: context.announced.pods["default", "web"] is not old)
+            await assert_named(node, *named)
+
+
+async def test_each_namespace_gets_a_command_on_one_line(root):
+    names = [letter * 60 for letter in "ab"]
+    async with described_node(root, STORY, {"pods": {name: {"cpu": 1} for name in names}}) as node:
+        await run_unannounced(node, "proxy", namespace="ingress")
+        lines = map(str.strip, (await node.text("doctor")).splitlines())
+        assert [line for line in lines if line.startswith("kubectl")] == [
+            f"kubectl label pod -n default {' '.join(names)} {LABEL}=false --overwrite",
+            f"kubectl label pod -n ingress proxy {LABEL}=false --overwrite",
+        ]
+
+
+async def test_the_limit_0_still_opts_out_but_is_harmless_only_beside_a_marker(root):
+    zero = {"cpu": 1, MARKER: 0}
+    pods = {"zero": zero, "mixed": {"cpu": 1, MARKER: 1, "others": [zero]}}
+    async with described_node(root, STORY, {"pods": pods}) as node:
+        found = {key: one["detail"] for key, one in (await node.warnings()).items()}
+        assert found == {"steering marker-limit-zero": "default/zero"}
+
+
+@pytest.mark.parametrize(("opted_out", "empty"), [([], 0), (["a", "b"], 1)])
+async def test_a_replay_steers_no_pod_that_has_opted_out(root, opted_out, empty):
+    changes = {"pods": {"a": {"cpu": 2}, "b": {"cpu": 2}}, "optedOut": opted_out}
+    async with described_node(root, STORY, changes) as node:
+        (group,) = (await node.document("assess"))["groups"]
+    (spread,) = (one for one in group["estimates"] if one["strategy"] == "least-allocated")
+    assert spread["emptyNumaNodes"] == empty

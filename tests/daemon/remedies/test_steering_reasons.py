@@ -8,6 +8,7 @@ from described_node import described_node
 from numaplace.core.model.names import MARKER
 from numaplace.core.steering.decision import Reason, Refusal, refused
 from numaplace.core.steering.remedies import REMEDIES
+from numaplace.core.steering.turn import MAX_CONTAINERS
 from numaplace.daemon.features.steering.turns.contradiction import Contradiction
 from numaplace.daemon.features.steering.turns.turns import Turns
 
@@ -17,19 +18,19 @@ WITH_OWN_EVIDENCE = {Reason.OFF, Reason.HELD_OFF, Reason.CONTRADICTED}
 """``doctor`` does not find these in the list of reasons, but in the settings and in other fields."""
 
 
-async def assert_reported(node, remedy):
+async def assert_reported(node, remedy, *, for_pod=False):
     """All three commands report a reason with this remedy. Without a remedy, none reports anything."""
     advice = [one["advice"] for one in (await node.warnings()).values()]
     (listed,) = (await node.document("nodes"))["nodes"]
     assessed = " ".join((await node.text("assess")).split())
     if not remedy:
-        assert (advice, listed["off"]) == ([], [])
+        assert (advice, listed["off"], listed["unsteered"]) == ([], [], [])
         assert "change nothing" in assessed
         return
     assert len(advice) == 1, advice
     assert remedy in advice[0]
-    ((part, why),) = (one.values() for one in listed["off"])
-    assert part == "steering"
+    assert [one["part"] for one in listed["off"]] == ([] if for_pod else ["steering"])
+    (why,) = (*listed["unsteered"], *(one["why"] for one in listed["off"]))
     assert "the goal does not reach all pods" in assessed
     assert why in assessed
 
@@ -61,7 +62,20 @@ async def test_each_reason_for_a_pod(root):
         for reason in (*sorted(with_remedy - {Reason.NOTHING_STEERABLE}), Reason.UNSAFE, Reason.OUT_OF_TIME):
             unsteered.admitted(pod, None, context.snapshot)
             unsteered.admitted(pod, Refusal(reason, mask=0b10, what="of this test"), context.snapshot)
-            await assert_reported(node, REMEDIES[reason].for_pod)
+            await assert_reported(node, REMEDIES[reason].for_pod, for_pod=True)
+
+
+async def test_a_pod_that_has_opted_out_gets_neither_a_warning_nor_an_event(root):
+    crowded = {GPU: 1, "others": [{}] * MAX_CONTAINERS}
+    changes = {"pods": {"quiet": crowded, "named": crowded}, "optedOut": ["quiet"]}
+    async with described_node(root, SPREAD, changes) as node:
+
+        def told():
+            events = [*node.api.events.values()]
+            return [one["involvedObject"]["name"] for one in events if one["reason"] == "NUMANotSteered"]
+
+        assert await until(told) == ["named"]
+        assert [one["detail"] for one in (await node.warnings()).values()] == ["default/named"]
 
 
 async def test_steering_that_is_switched_off(root):

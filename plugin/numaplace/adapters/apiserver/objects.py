@@ -47,6 +47,7 @@ from numaplace.core.scheduling.choice import (
     Choice,
     is_replica,
 )
+from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 
 MAX_RESOURCES_BYTES = 16 * 1024
 """The size limit for the JSON of a container's resources, a pod's resources or its overhead."""
@@ -77,17 +78,22 @@ class _Owner(msgspec.Struct):
 
 
 class ChoiceLabels(msgspec.Struct, frozen=True, gc=False):
-    """The pod labels that concern the node affinity which numaplace adds to new pods.
+    """The pod labels that concern the marker and the node affinity which numaplace adds to new pods.
 
-    ``choice`` selects that affinity, and ``added`` records which affinity the pod got. The other labels help
-    to recognize a replica of a service (see ``core.scheduling.choice``).
+    ``choice`` selects that affinity, and ``added`` records which affinity the pod got. The labels after them
+    help to recognize a replica of a service (see ``core.scheduling.choice``).
     """
 
+    inject_marker: str | None = msgspec.field(default=None, name=INJECT_LABEL)
     choice: str | None = msgspec.field(default=None, name=CHOICE_LABEL)
     added: str | None = msgspec.field(default=None, name=ADDED_LABEL)
     index: str | None = msgspec.field(default=None, name=INDEX_LABEL)
     ray_node: str | None = msgspec.field(default=None, name=RAY_NODE_LABEL)
     ray_serve: str | None = msgspec.field(default=None, name=RAY_SERVE_LABEL)
+
+    @property
+    def declines_marker(self) -> bool:
+        return self.inject_marker == DECLINED
 
     @property
     def of_replicas(self) -> dict[str, str | None]:
@@ -265,7 +271,7 @@ class KnownPod:
     - ``created`` is the unparsed ``creationTimestamp``, and ``address`` is the pod's IP.
     - ``started`` is the unparsed time of ``Pod.started_seconds``.
     - ``owner`` is the UID of the pod's first owner, if it has one.
-    - ``belongs_to_node`` is as in ``Pod``.
+    - ``belongs_to_node`` and ``declines_marker`` are as in ``Pod``.
     - ``generated_claims`` and ``extended_claim`` are the status fields that name its ResourceClaims.
     - ``resizing`` is the pod's status while a resize is pending, and ``None`` otherwise.
     - ``is_replica`` is true if the pod belongs to a long-running service (``core.scheduling.choice``).
@@ -288,6 +294,7 @@ class KnownPod:
     address: str = ""
     owner: str = ""
     belongs_to_node: bool = False
+    declines_marker: bool = False
     generated_claims: tuple[_PodClaim, ...] = ()
     extended_claim: _ExtendedClaim | None = None
     resizing: _Status | None = None
@@ -304,7 +311,7 @@ class KnownPod:
         """A hash of the spec and related fields. While it stays the same, ``read`` need not be repeated."""
         digest = hashlib.blake2b(memoryview(self.spec), digest_size=16)
         others = (self.uid, sorted(self.annotations.items()), self.generated_claims, self.extended_claim)
-        digest.update(repr((*others, self.started)).encode(errors="replace"))
+        digest.update(repr((*others, self.started, self.declines_marker)).encode(errors="replace"))
         if status := self.resizing:
             allocated = status.container_statuses, status.init_container_statuses, status.allocated_resources
             digest.update(msgspec.json.encode(allocated))
@@ -349,6 +356,7 @@ class KnownPod:
                 created_seconds=_unix_seconds(self.created),
                 started_seconds=_unix_seconds(self.started),
                 belongs_to_node=self.belongs_to_node,
+                declines_marker=self.declines_marker,
                 is_replica=self.is_replica,
                 is_packed=self.is_packed,
                 batch_scheduler=batch_scheduler_of(
@@ -469,6 +477,7 @@ def _known(item: _Pod) -> KnownPod | None:
         address=status.address or "",
         owner=meta.owner_references[0].uid[:253] if meta.owner_references else "",
         belongs_to_node=_belongs_to_node(meta),
+        declines_marker=bool(meta.labels and meta.labels.declines_marker),
         generated_claims=status.resource_claim_statuses or (),
         extended_claim=status.extended_resource_claim_status,
         resizing=status if status.resize_pending else None,

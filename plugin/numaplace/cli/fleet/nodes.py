@@ -47,6 +47,7 @@ def _document(node: FleetNode) -> dict[str, Any]:
         "version": state.version if state else None,
         "topologyManagerPolicy": state.policy.value if state and state.policy else None,
         "off": [{"part": feature.part, "why": feature.why} for feature in state.off] if state else [],
+        "unsteered": list(state.unsteered) if state else [],
         "resources": list(_resources(node)),
     }
 
@@ -85,20 +86,22 @@ def _strategy(state: State, name: ResourceName, *, has_topology: bool) -> str | 
 
 def _tables(nodes: Iterable[FleetNode], *, colour: bool) -> str:
     rows: list[tuple[str, ...]] = []
-    off: dict[tuple[str, str], list[str]] = {}
+    notes: dict[tuple[str, str], list[str]] = {}
     failed = []
     for node in nodes:
         rows += _rows(node, colour=colour)
         if node.problem:
             failed.append(node)
         for feature in dict.fromkeys(node.state.off if node.state else ()):
-            off.setdefault((feature.part, feature.why), []).append(node.name)
+            notes.setdefault((f"{feature.part} is off", feature.why), []).append(node.name)
+        for pods in node.state.unsteered if node.state else ():
+            notes.setdefault(("not steered", pods), []).append(node.name)
     headings = ("NODE", "RESOURCE", "FREE", "OF", "LARGEST FIT", "STRATEGY", "OFF")
     table = render_table(headings, rows, right=("FREE", "OF", "LARGEST FIT"), colour=colour)
-    off_text = "\n".join(
-        f"{part} is off on {listed(names, most=5)}: {why}" for (part, why), names in off.items()
+    notes_text = "\n".join(
+        f"{what} on {listed(names, most=5)}: {why}" for (what, why), names in notes.items()
     )
-    return "\n\n".join(filter(None, (table, off_text, problems_text(failed))))
+    return "\n\n".join(filter(None, (table, notes_text, problems_text(failed))))
 
 
 def _rows(node: FleetNode, *, colour: bool) -> Iterator[tuple[str, ...]]:

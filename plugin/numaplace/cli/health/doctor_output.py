@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import groupby
 from typing import Any
 
@@ -68,7 +69,11 @@ def _lines(finding: Finding, *, colour: bool) -> Iterator[str]:
 
 
 def _wrapped(text: str) -> list[str]:
-    return filled(text, WIDTH - _MARGIN - 2, indent="  ").split("\n")
+    """Wrap the text with a hanging indent. An indented line is a command to paste, and stays whole."""
+    first, *others = text.split("\n")
+    fill = partial(filled, width=WIDTH - _MARGIN - 2, indent="  ")
+    rest = (f"  {line}" if line.startswith(" ") else fill(f"  {line}") for line in others)
+    return "\n".join((fill(first), *rest)).split("\n")
 
 
 def _sum(findings: Sequence[Finding]) -> str:

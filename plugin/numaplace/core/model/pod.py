@@ -93,6 +93,7 @@ class Pod:
     - ``annotations`` has only numaplace's own annotations.
     - ``created_seconds`` is Unix time, or 0 if it is not known.
     - ``privileged`` names the privileged containers.
+    - ``declines_marker`` says that the pod has the label ``OPT_OUT`` (``core.scheduling.marker``).
     - ``qos`` is computed once from the containers' CPU and memory, because the managers read it for each
       container. It ignores pod-level resources.
 
@@ -122,6 +123,7 @@ class Pod:
     privileged: tuple[str, ...] = ()
     started_seconds: int = field(default=0, compare=False)
     belongs_to_node: bool = field(default=False, compare=False)
+    declines_marker: bool = field(default=False, compare=False)
     is_replica: bool = field(default=False, compare=False)
     is_packed: bool = field(default=False, compare=False)
     batch_scheduler: str | None = field(default=None, compare=False)

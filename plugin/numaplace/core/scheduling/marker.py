@@ -10,6 +10,13 @@ from __future__ import annotations
 from numaplace.core.model.names import CPU, MARKER, ResourceName, is_extended_resource
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 
+INJECT_LABEL = "numaplace.io/inject-marker"
+"""The new pods of a namespace get the marker if the namespace has this label with the value ``true``."""
+
+DECLINED = "false"
+OPT_OUT = f"{INJECT_LABEL}={DECLINED}"
+"""A pod with this label gets no marker from its namespace. A marker in the pod's own limits stays."""
+
 
 def needs_marker(pod: Pod, container: Container, *, ignored: tuple[str, ...]) -> bool:
     """Return whether the container lacks the marker, and has a resource that the kubelet aligns.
@@ -24,9 +31,23 @@ def needs_marker(pod: Pod, container: Container, *, ignored: tuple[str, ...]) ->
         can_be_pinned = container.whole_cpus > 0 if name == CPU else name.startswith("hugepages-")
         return can_be_pinned and pod.qos is QosClass.GUARANTEED
 
-    if container.kind is ContainerKind.INIT or MARKER in container.limits:
+    if pod.declines_marker or container.kind is ContainerKind.INIT or MARKER in container.limits:
         return False
     return any(is_aligned(name) for name, amount in container.limits.items() if amount)
+
+
+def has_opted_out(pod: Pod) -> bool:
+    """Return whether the pod is without a marker on purpose."""
+    return has_zero_limit(pod) or (pod.declines_marker and MARKER not in pod.effective_limits)
+
+
+def has_zero_limit(pod: Pod) -> bool:
+    """Return whether the pod names the marker, but only with a limit of 0.
+
+    Such a pod has opted out, and still needs the daemon (``needed_plugins``). The scheduler ignores the
+    limit, so it keeps sending the pod's replacements to a node whose daemon is down.
+    """
+    return pod.effective_limits.get(MARKER) == 0
 
 
 def needed_plugins(pod: Pod) -> frozenset[ResourceName]:

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
+from numaplace.core.scheduling.marker import INJECT_LABEL
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.text import turn_clause
 from numaplace.core.steering.turn import MAX_CONTAINERS
@@ -42,6 +43,11 @@ _OWN_CHOOSER = (
     "if the strategy matters more than the load of the cards, set the resource's relay.chooser to numaplace"
 )
 
+MARKER_PRICE = (
+    "Pods with the marker run only on nodes with numaplace, need its daemon to start, and are rejected after "
+    "a reboot without a drain"
+)
+
 
 def marker_remedy(*, is_served: bool = True, is_injected: bool = True) -> str:
     """Return the remedy for a pod that lacks the marker.
@@ -53,7 +59,7 @@ def marker_remedy(*, is_served: bool = True, is_injected: bool = True) -> str:
         add = f"set gate.marker: true. Once the nodes have that resource, {add}"
     if not is_injected:
         return f"{add}, because a labelled namespace does not add it for memory alone"
-    return f"{add}, or with the chart's gate.injectMarker label the namespace numaplace.io/inject-marker=true"
+    return f"{add}, or with the chart's gate.injectMarker label the namespace {INJECT_LABEL}=true"
 
 
 REMEDIES: Mapping[Reason, Remedy] = {

@@ -1,4 +1,4 @@
-"""Finds the pods that cannot follow the strategy until they request the marker.
+"""Finds the pods that need the marker to follow the strategy, and the pods that have it in vain.
 
 The *marker* is a placeholder device, through which numaplace steers a pod that has none of its real devices
 (``core.steering``). The kubelet puts any other pod on the lowest NUMA node that has room.
@@ -15,13 +15,22 @@ from collections.abc import Collection, Iterator
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
-from numaplace.core.model.names import MARKER, MEMORY, Amounts, ResourceName, Strategy, is_memory
+from numaplace.core.model.names import (
+    MARKER,
+    MEMORY,
+    Amounts,
+    ResourceName,
+    Strategy,
+    is_extended_resource,
+    is_memory,
+)
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import managed_part
 from numaplace.core.prediction.request import Request, is_compute
 from numaplace.core.prediction.state import device_groups, located_resources
+from numaplace.core.scheduling.marker import has_opted_out
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.init_containers import deciding_init_container
 from numaplace.core.steering.preconditions import node_refusal, shares_refusal
@@ -40,7 +49,8 @@ class MarkerNeeds:
 
     def __init__(self, node: KubeletModel, snapshot: Snapshot, settings: PlacementSettings) -> None:
         self._node, self._snapshot, self._settings = node, snapshot, settings
-        self._located = located_resources(device_groups(snapshot))
+        self._groups = device_groups(snapshot)
+        self._located = located_resources(self._groups)
 
     def of(self, pod: Pod) -> frozenset[ResourceName]:
         """Return the resources for which the pod needs the marker; empty if it does not need it.
@@ -50,8 +60,7 @@ class MarkerNeeds:
         """
         if pod.belongs_to_node or pod.namespace == SKIPPED_NAMESPACE:
             return frozenset()
-        # A limit of 0 is the way to opt out.
-        if any(MARKER in one.limits for one in pod.in_order):
+        if pod.declines_marker or MARKER in pod.effective_limits:
             return frozenset()
         if grants_of(pod.in_order, self._node) or not self._could_be_steered(pod):
             return frozenset()
@@ -61,6 +70,20 @@ class MarkerNeeds:
         if all(map(is_memory, amounts)) and amounts.total() < LEAST_MEMORY_BYTES:
             return frozenset()
         return frozenset(amounts)
+
+    def is_in_vain(self, pod: Pod) -> bool:
+        """Return whether the pod has the marker, but no resource that the kubelet takes from a NUMA node.
+
+        For example, the admission policy marks a Guaranteed pod with whole CPUs. A service mesh's webhook
+        runs later, and its sidecar makes the pod Burstable, so the pod gets no exclusive CPUs.
+        """
+        limits = {name for name, amount in pod.effective_limits.items() if amount}
+        if MARKER not in limits or node_refusal(self._node):
+            return False
+        # While a plugin is down, nothing shows whether its devices have NUMA nodes.
+        devices = filter(is_extended_resource, limits - {MARKER})
+        are_known = all(any(one.healthy for one in self._groups.get(name, ())) for name in devices)
+        return are_known and not self._aligned(pod, None)
 
     def _could_be_steered(self, pod: Pod) -> bool:
         """Return false if a turn would leave the whole pod to the kubelet, even with the marker."""
@@ -98,6 +121,14 @@ class MarkerNeeds:
         """Return the amounts that the kubelet takes from a NUMA node; ``None`` stands for the whole pod."""
         managed = managed_part(Request.of(amounts_of(pod, container)), self._node).total
         return {name: amount for name, amount in managed.items() if is_compute(name) or name in self._located}
+
+
+def is_left_to_kubelet(pod: Pod, node: KubeletModel) -> bool:
+    """Return whether the pod has opted out, and has no other device through which it is steered.
+
+    No reason for not steering such a pod is worth an Event or a warning.
+    """
+    return has_opted_out(pod) and not grants_of(pod.in_order, node)
 
 
 def is_injected(needs: Collection[ResourceName]) -> bool:

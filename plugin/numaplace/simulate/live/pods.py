@@ -19,6 +19,7 @@ from numaplace.core.model.podresources import (
 from numaplace.core.model.printable import printable_id
 from numaplace.core.model.quantity import binary_text
 from numaplace.core.model.ranges import ranges
+from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 from numaplace.simulate.live.facts import LiveNode
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 
@@ -75,6 +76,8 @@ def _pod(use: PodUse, spec: Pod | None) -> dict[str, Any]:
     if spec is None:
         document["containers"] = [{"name": one.name, **_amounts(_sums(one))} for one in use.containers]
     else:
+        if spec.declines_marker:
+            document["metadata"] = {"labels": {INJECT_LABEL: DECLINED}}
         if spec.pod_level:
             document["resources"] = {"requests": _amounts(spec.pod_requests)} if spec.pod_requests else {}
         if spec.overhead:

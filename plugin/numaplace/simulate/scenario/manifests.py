@@ -29,7 +29,7 @@ from numaplace.config.yamlfile.readers import did_you_mean
 from numaplace.core.model.names import MARKER, PodKey
 from numaplace.core.model.pod import OWNERS_ON_NODE, Pod, PodUid
 from numaplace.core.model.text import listed
-from numaplace.simulate.scenario.marker import INJECT_LABEL
+from numaplace.core.scheduling.marker import INJECT_LABEL
 from numaplace.simulate.scenario.not_applied import (
     FOR_PODS,
     MOST_NAMED,
@@ -39,7 +39,7 @@ from numaplace.simulate.scenario.not_applied import (
     claim_notes,
     ignored_label_notes,
 )
-from numaplace.simulate.scenario.pods import NAME, read_annotations, read_spec
+from numaplace.simulate.scenario.pods import NAME, declines_marker, read_annotations, read_spec
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 from numaplace.simulate.scenario.templates import COUNT, Template, templates_in
 from numaplace.util.errors import ConfigError, Problems
@@ -393,7 +393,12 @@ def _read_template(
     belongs_to_node = bool(kinds & OWNERS_ON_NODE or (node and not (stored and kind == "Pod")))
     return Workload(
         kind,
-        replace(pod, uid=PodUid(uid or f"{kind}/{key[0]}/{key[1]}"), belongs_to_node=belongs_to_node),
+        replace(
+            pod,
+            uid=PodUid(uid or f"{kind}/{key[0]}/{key[1]}"),
+            belongs_to_node=belongs_to_node,
+            declines_marker=declines_marker(template.keys.section),
+        ),
         keys,
         template.keys.section,
         replicas=template.replicas,

@@ -13,8 +13,6 @@ from numaplace.core.model.pod import Container
 from numaplace.core.scheduling.marker import needs_marker
 from numaplace.simulate.scenario.records import Create, Step
 
-INJECT_LABEL = "numaplace.io/inject-marker"
-
 
 def with_marker(step: Step) -> Step:
     """Return the step with the marker added to each container that needs it."""

@@ -15,7 +15,7 @@ from numaplace.config.yamlfile.readers import did_you_mean
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.text import listed
-from numaplace.simulate.scenario.marker import INJECT_LABEL
+from numaplace.core.scheduling.marker import INJECT_LABEL
 from numaplace.simulate.scenario.records import Machine
 
 MOST_NAMED = 5

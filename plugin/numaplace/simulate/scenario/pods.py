@@ -6,6 +6,7 @@ Valid Kubernetes fields that the kubelet's managers do not read are ignored.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from enum import StrEnum
 
 from numaplace.config.yamlfile.document import Node, Section, at, items_at, text_at
@@ -25,6 +26,7 @@ from numaplace.core.model.pod import (
     init_kind,
     our_annotations,
 )
+from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 from numaplace.simulate.scenario.amounts import is_unmanaged, read_amounts
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 from numaplace.util.errors import Problems
@@ -41,12 +43,19 @@ class _Restart(StrEnum):
 def read_short_pod(keys: Keys) -> Pod:
     """Read a pod in the short form, such as ``{name: a, containers: [{name: main, cpu: 2}]}``.
 
-    The name, namespace and annotations are at the same level as ``containers``.
+    The name, namespace and annotations are at the same level as ``containers``. Of ``metadata``, only the
+    label that declines the marker is read.
     """
     name, namespace = keys.required("name", NAME, ""), keys.value("namespace", NAME, DEFAULT_NAMESPACE)
     if "metadata" in keys.section.entries:
-        keys.take("metadata")  # Released versions accept and ignore this key.
-    return read_spec(keys, (namespace, name), annotations=read_annotations(keys))
+        keys.take("metadata")
+    pod = read_spec(keys, (namespace, name), annotations=read_annotations(keys))
+    return replace(pod, declines_marker=declines_marker(keys.section))
+
+
+def declines_marker(pod: Node) -> bool:
+    """Return whether a pod or its template has the label that opts it out of the marker."""
+    return text_at(pod, "metadata", "labels", INJECT_LABEL) == DECLINED
 
 
 def read_spec(

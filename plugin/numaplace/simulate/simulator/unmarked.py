@@ -12,9 +12,9 @@ from dataclasses import replace
 from numaplace.core.model.names import MARKER, ResourceName, Strategy
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.text import listed
-from numaplace.core.steering.remedies import marker_remedy
+from numaplace.core.scheduling.marker import INJECT_LABEL, OPT_OUT
+from numaplace.core.steering.remedies import MARKER_PRICE, marker_remedy
 from numaplace.core.steering.unmarked import is_injected
-from numaplace.simulate.scenario.marker import INJECT_LABEL
 from numaplace.simulate.scenario.not_applied import MOST_NAMED
 from numaplace.simulate.scenario.records import Create, Enforcement, Scenario
 from numaplace.simulate.simulator.comparison import Compared, settings_for, with_setting
@@ -34,7 +34,10 @@ def marker_notes(scenario: Scenario) -> Iterator[str]:
             names[_remedy(scenario, pod, needs)].append(pod.name)
     for remedy, pods in names.items():
         named = listed(dict.fromkeys(pods), most=MOST_NAMED)
-        yield f"not steering {named}: the kubelet alone places a pod without {MARKER}; {remedy}"
+        yield (
+            f"not steering {named}: the kubelet alone places a pod without {MARKER}. To accept that, label "
+            f"the pod {OPT_OUT}. Otherwise {remedy}. {MARKER_PRICE}"
+        )
 
 
 def compared_marker_notes(scenario: Scenario, found: Sequence[Compared]) -> tuple[str, ...]:

@@ -18,6 +18,7 @@ from numaplace.core.model.names import MARKER
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
 from numaplace.core.steering.arrivals import split_pod
 from numaplace.core.steering.queue.value import ADMISSIONS_SHARE, BINDINGS_SHARE, LOOKUP_SHARE
+from numaplace.core.steering.remedies import MARKER_PRICE
 from numaplace.core.steering.turn import MAX_CONTAINERS
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.turns import planner
@@ -591,7 +592,8 @@ async def test_a_pod_that_misses_the_strategy_for_lack_of_the_marker_is_told(roo
         await until(lambda: events(api, "NUMANotSteered"))
         assert events(api, "NUMANotSteered") == {
             "missed": "The pod does not follow the strategy, which prefers NUMA 1. "
-            f"Add {MARKER}: 1 to the limits of its containers"
+            "To accept that, label it numaplace.io/inject-marker=false. "
+            f"Otherwise add {MARKER}: 1 to the limits of its containers. {MARKER_PRICE}"
         }
         assert (await gate_use(served))["unmarked"] == ["default/by-chance", "default/missed"]
 

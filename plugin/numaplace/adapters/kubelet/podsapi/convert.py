@@ -29,6 +29,7 @@ from numaplace.core.model.pod import (
     parse_amounts,
 )
 from numaplace.core.model.pod_size import MAX_AMOUNTS, MAX_CONTAINERS, SpecBudget, is_oversized, size_bytes
+from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 from numaplace.util.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")
@@ -111,6 +112,7 @@ def _pod_of(raw: bytes) -> Pod | None:
             pod_requests=parse_amounts(_texts(spec.resources.requests)),
             overhead=parse_amounts(_texts(spec.overhead)),
             annotations=our_annotations(meta.annotations),
+            declines_marker=meta.labels.get(INJECT_LABEL) == DECLINED,
             created_seconds=meta.creation_timestamp.seconds,
             # Record only that the pod has claims. The status that the kubelet serves lacks the claims' names,
             # and only the API server knows their devices.

@@ -95,7 +95,8 @@ def claims_affect_placement(state: State) -> bool:
 
 
 def steering_problems(state: State) -> list[str]:
-    return [f"steering is off: {feature.why}" for feature in state.off if feature.part == STEERING]
+    off = [f"steering is off: {feature.why}" for feature in state.off if feature.part == STEERING]
+    return off + [f"not steered: {pods}" for pods in state.unsteered]
 
 
 def add_node(group: Group, name: str, *, state: State, view: NodeView) -> None:
@@ -122,7 +123,8 @@ def _observed(state: State, view: NodeView) -> ObservedNode:
     created = {(pod.namespace, pod.name): pod.created_seconds for pod in state.pods}
     created |= {(pod.namespace, pod.name): pod.created_seconds for pod in state.unpinned}
     unpinned = {(pod.namespace, pod.name): pod.cpus for pod in state.unpinned}
-    return ObservedNode(view, unpinned, created, state.plugins.vendors if state.plugins else {})
+    vendors = state.plugins.vendors if state.plugins else {}
+    return ObservedNode(view, unpinned, created, vendors, frozenset(state.opted_out))
 
 
 def _without_claimed(state: State, view: NodeView) -> NodeView:

@@ -32,7 +32,7 @@ POLICY_UNKNOWN = (
     "  kubectl numaplace doctor {node}"
 )
 UNSTEERED = (
-    "Steering is off for some or all pods on {nodes}. For the remedy, run:\n  kubectl numaplace doctor {node}"
+    "Some or all pods are not steered on {nodes}. For the remedy, run:\n  kubectl numaplace doctor {node}"
 )
 CLAIMED_GPUS = (
     "The scheduler chooses the GPUs of a DRA driver, so the goal only chooses their node. Pods with a claim "

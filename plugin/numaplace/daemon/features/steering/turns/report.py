@@ -15,12 +15,15 @@ from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.pod import ContainerKind, Pod, PodUid
 from numaplace.core.placement.text import numa_text
+from numaplace.core.prediction.model import KubeletModel
+from numaplace.core.scheduling.marker import OPT_OUT, has_zero_limit
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.decision import NOTHING_TO_DO, Reason, Refusal, WithoutSteering
 from numaplace.core.steering.queue.value import Entry
-from numaplace.core.steering.remedies import with_remedy
+from numaplace.core.steering.remedies import MARKER_PRICE, with_remedy
 from numaplace.core.steering.text import steered_text
 from numaplace.core.steering.turn import Step, Turn
+from numaplace.core.steering.unmarked import is_left_to_kubelet
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.effects import Granted, SteeredGrants
 from numaplace.daemon.features.steering.turns.unsteered import Unsteered
@@ -50,10 +53,16 @@ class TurnReport:
     ``lacks_marker`` says whether ``doctor`` would name a pod for lack of the marker.
     """
 
-    def __init__(self, context: SteeringContext, *, lacks_marker: Callable[[Pod, Snapshot], bool]) -> None:
+    def __init__(
+        self,
+        context: SteeringContext,
+        *,
+        lacks_marker: Callable[[Pod, Snapshot], bool],
+        model: Callable[[], KubeletModel],
+    ) -> None:
         self.grants = SteeredGrants()
         self.unsteered = Unsteered(context)
-        self._context, self._lacks_marker = context, lacks_marker
+        self._context, self._lacks_marker, self._model = context, lacks_marker, model
         self._send = context.send_event or (lambda _: None)
         self._requests: Counter[TurnOutcome] = Counter()
         self._unannounced = self._overdue = 0
@@ -62,7 +71,13 @@ class TurnReport:
         self._rejected = Recent[PodUid, tuple[float, str]]()
         self._reminders = TokenBuckets(rate_per_second=1 / REMINDER_SECONDS, burst=REMINDER_BURST)
 
-    def use(self, *, contradiction: str, unsteered: tuple[UnsteeredPods, ...]) -> GateUse:
+    def use(
+        self,
+        *,
+        contradiction: str,
+        unsteered: tuple[UnsteeredPods, ...] = (),
+        marked_in_vain: tuple[str, ...] = (),
+    ) -> GateUse:
         pods, forbidden = self._context.specs.pods, self._requests[TurnOutcome.FORBIDDEN]
         marked = (key for key, pod in pods.items() if _has_marked_init_container(pod))
         since = self._context.clock() - DENIED_SECONDS
@@ -78,6 +93,8 @@ class TurnReport:
             unmarked=tuple(sorted(unmarked)),
             contradiction=contradiction,
             unsteered=unsteered,
+            zero_limits=tuple(sorted("/".join(key) for key, pod in pods.items() if has_zero_limit(pod))),
+            marked_in_vain=marked_in_vain,
         )
 
     def count(self, outcome: TurnOutcome, reason: str = "") -> None:
@@ -131,10 +148,11 @@ class TurnReport:
         ):
             text = (
                 f"The pod does not follow the strategy, which prefers {numa_text(refusal.mask)}. "
-                f"Add {MARKER}: 1 to the limits of its containers"
+                f"To accept that, label it {OPT_OUT}. Otherwise add {MARKER}: 1 to the limits of its "
+                f"containers. {MARKER_PRICE}"
             )
             self._not_steered(pod, refusal, text)
-        elif refusal.reason not in NOTHING_TO_DO:
+        elif refusal.reason not in NOTHING_TO_DO and not is_left_to_kubelet(pod, self._model()):
             self._not_steered(pod, refusal, f"The pod may not follow the strategy: {with_remedy(refusal)}")
 
     def _not_steered(self, pod: Pod, refusal: Refusal, text: str) -> None:
@@ -143,7 +161,7 @@ class TurnReport:
 
 
 def _has_marked_init_container(pod: Pod) -> bool:
-    return any(one.kind is ContainerKind.INIT and one.limits.get(MARKER) for one in pod.init_containers)
+    return any(one.kind is ContainerKind.INIT and MARKER in one.limits for one in pod.init_containers)
 
 
 def _without_steering(step: Step, mask: int) -> WithoutSteering | None:

@@ -1,4 +1,4 @@
-"""Names the running pods that need the marker and lack it (``core.steering.unmarked``).
+"""Names the running pods that lack the marker, or have it in vain (``core.steering.unmarked``).
 
 The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 This module remembers nothing.
@@ -7,6 +7,7 @@ This module remembers nothing.
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator
 
 from numaplace.api.steering import UnsteeredPods
 from numaplace.core.model.names import MARKER, ResourceName
@@ -35,11 +36,9 @@ class Unmarked:
 
     def running(self) -> tuple[UnsteeredPods, ...]:
         """Return the running pods that lack the marker, grouped by their remedy."""
-        # Only the API server's copy of a pod shows whether it is a static pod, or belongs to a DaemonSet.
-        specs = self._controller.context.announced.pods
         groups: defaultdict[bool, list[str]] = defaultdict(list)
-        for listed in self._snapshot.pods:
-            if (pod := specs.get(listed.key)) is not None and (needs := self.needs_of(pod)):
+        for pod in self._pods():
+            if needs := self.needs_of(pod):
                 groups[is_injected(needs)].append("/".join(pod.key))
         return tuple(
             UnsteeredPods(
@@ -50,3 +49,11 @@ class Unmarked:
             )
             for injected, names in sorted(groups.items(), reverse=True)
         )
+
+    def marked_in_vain(self) -> tuple[str, ...]:
+        return tuple(sorted("/".join(pod.key) for pod in self._pods() if self._needs.is_in_vain(pod)))
+
+    def _pods(self) -> Iterator[Pod]:
+        # Only the API server's copy of a pod has its current labels, and shows its owner.
+        specs = self._controller.context.announced.pods
+        return (specs[listed.key] for listed in self._snapshot.pods if listed.key in specs)

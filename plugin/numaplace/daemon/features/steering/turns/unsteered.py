@@ -21,6 +21,7 @@ from numaplace.core.steering.init_containers import deciding_init_container
 from numaplace.core.steering.remedies import REMEDIES
 from numaplace.core.steering.text import turn_clause
 from numaplace.core.steering.turn import grants_of
+from numaplace.core.steering.unmarked import is_left_to_kubelet
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.util.recent import Recent
 
@@ -62,7 +63,7 @@ class Unsteered:
             return
         devices = located_resources(device_groups(snapshot))
         for listed in snapshot.pods:
-            if (pod := specs.get(listed.key)) is None:
+            if (pod := specs.get(listed.key)) is None or is_left_to_kubelet(pod, model):
                 continue
             uid, refusal = self._results.get(pod.key, (None, None))
             if uid == pod.uid:
