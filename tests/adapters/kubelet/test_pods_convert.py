@@ -158,3 +158,11 @@ def test_a_pending_resize_counts_as_the_kubelet_has_allocated() -> None:
     [pod] = PodsDecoder().decode(reply(message.SerializeToString()))
     amounts = {"cpu": 2000, "memory": 1 << 30, "x/y": 1}
     assert (pod.containers, pod.pod_requests) == ((Container("main", amounts, amounts),), {"cpu": 4000})
+
+
+@pytest.mark.parametrize("value", ["false", "true"])
+def test_the_label_that_declines_the_marker_is_read(value):
+    message = pb.Pod.FromString(marshalled("a"))
+    message.metadata.labels["numaplace.io/inject-marker"] = value
+    (pod,) = PodsDecoder().decode(reply(message.SerializeToString()))
+    assert pod.declines_marker is (value == "false")

@@ -21,6 +21,9 @@ SCORES = (
     "Each cell has a resource's hint and score: the percentage that was allocated before, at least 1.\n"
     "SCORE is the weighted mean of these scores."
 )
+WITHOUT_CPUS = (
+    "Unlike KEP-6007, numaplace steers to no NUMA node without CPUs: its memory is slow, or belongs to a GPU."
+)
 
 _WINS = {
     Rule.NO_CANDIDATE: "no set of NUMA nodes satisfies every resource",
@@ -44,6 +47,7 @@ _LOSES = {
     Rule.CLOSEST: "more distant NUMA nodes",
     Rule.SCORE: "score",
     Rule.LOWEST_ID: "higher ids",
+    Rule.WITHOUT_CPUS: "a NUMA node without CPUs",
 }
 """The rules by which a candidate can lose to another set of NUMA nodes."""
 
@@ -68,6 +72,8 @@ def decision_text(actual: DecisionView, policy: PolicyName, *, colour: bool) -> 
         lines.append(f"No topology, so any NUMA node fits: {', '.join(decision.indifferent)}")
     if len(decision.needs) > len(decision.indifferent):
         lines.append(_mask_table(decision, policy, actual=actual, colour=colour))
+    if any(one.lost_by is Rule.WITHOUT_CPUS for one in decision.masks):
+        lines.append(WITHOUT_CPUS)
     lines += [_verdict(decision, policy, is_followed=_same_result(decision, actual)), _steering(actual)]
     return "\n".join(filter(None, lines))
 
@@ -109,7 +115,11 @@ def _shown(masks: list[MaskView], *, has_preferred: bool) -> list[MaskView]:
         return masks
     chosen = next((one for one in masks if one.chosen), None)
     limit = 1 if chosen is None else width(chosen.mask)
-    narrow = [one for one in masks if width(one.mask) <= limit and (one.merged or width(one.mask) == 1)]
+    narrow = [
+        one
+        for one in masks
+        if width(one.mask) <= limit and (one.merged or one.lost_by or width(one.mask) == 1)
+    ]
     shown = narrow[:MOST_ROWS]
     return shown if chosen is None or chosen in shown else [*shown, chosen]
 

@@ -76,6 +76,8 @@ def _missed(ranking: Ranking, mask: int | None) -> str:
 def _why_best(ranking: Ranking) -> str:
     winner, runner_up, strategy = ranking.winner, ranking.runner_up, ranking.options.strategy
     best = numa_text(winner.mask)
+    if runner_up is None and ranking.avoided:
+        return f"each choice but {best} has a NUMA node without CPUs"
     if runner_up is None:
         return f"only {best} can align the request"
     if ranking.rule is Rule.SCORE:

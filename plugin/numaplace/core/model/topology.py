@@ -30,6 +30,16 @@ class NumaTopology:
         """The mask of all NUMA nodes (the kubelet's default affinity)."""
         return mask_of(self.nodes)
 
+    @cached_property
+    def without_cpus(self) -> int:
+        """The mask of the NUMA nodes that have no CPUs; 0 if no CPU is known at all."""
+        with_cpus = mask_of(node for node, cpus in self.cpus.items() if cpus)
+        return self.mask & ~with_cpus if with_cpus else 0
+
+    def without_cpus_outside(self, affinity: int | None) -> int:
+        """Return the NUMA nodes without CPUs that ``affinity`` excludes. ``None`` excludes no NUMA node."""
+        return 0 if affinity is None else self.without_cpus & ~affinity
+
     def distance(self, a: int, b: int) -> int:
         return self.distances.get(a, {}).get(b, LOCAL_DISTANCE if a == b else REMOTE_DISTANCE)
 

@@ -139,13 +139,17 @@ class Forecast:
         return harm(predict(node, self.state, unit, withheld=withheld), instead_of=before)
 
     def wanted(self, unit: Request) -> Prediction:
-        """Return the result that the strategy wants: that of a kubelet that implements KEP-6007."""
+        """Return the result that the strategy wants, by the rule of ``core.steering.wanted``."""
         found = self._wanted.get(unit)
         if found is None:
             self._budget.spend(1)
-            found = self._wanted[unit] = self._predict(
-                unit, NOTHING_WITHHELD, criteria=self._scored, options=self._strategic
+            stock = self.outcome(unit)
+            avoided = self._node.topology.without_cpus_outside(stock.mask)
+            found = self._predict(
+                unit, NOTHING_WITHHELD, criteria=self._scored, options=self._strategic, avoided=avoided
             )
+            # A plain prediction ignores ``avoided``.
+            found = self._wanted[unit] = stock if (found.mask or 0) & avoided else found
         return found
 
     def score(self, unit: Request, mask: int) -> int:
@@ -182,7 +186,13 @@ class Forecast:
         )
 
     def _predict(
-        self, unit: Request, withheld: Withheld, *, criteria: Criteria, options: PolicyOptions
+        self,
+        unit: Request,
+        withheld: Withheld,
+        *,
+        criteria: Criteria,
+        options: PolicyOptions,
+        avoided: int = 0,
     ) -> Prediction:
         if self._never_fits(unit):
             return NEVER
@@ -196,7 +206,7 @@ class Forecast:
             if self._node.policy == PolicyName.BEST_EFFORT:
                 return self._plain(unit, withheld, options)
             return REJECTED
-        mask = self._best(unit, masks, criteria)
+        mask = self._best(unit, (one for one in masks if not one & avoided) if avoided else masks, criteria)
         if self._single and mask == everywhere:
             return Prediction(admitted=True, preferred=True)
         full = self._full_amounts(unit)

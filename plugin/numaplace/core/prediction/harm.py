@@ -38,6 +38,7 @@ class Harm(StrEnum):
     WIDER = "wider"
     NOT_PREFERRED = "not-preferred"
     LESS_ALIGNED = "less-aligned"
+    WITHOUT_CPUS = "without-cpus"
 
 
 def harm(outcome: Prediction, *, instead_of: Prediction) -> Harm | None:

@@ -56,7 +56,7 @@ class Outcomes(Protocol):
         """Return the decision of an unmodified kubelet."""
 
     def wanted(self, unit: Request, /) -> Prediction:
-        """Return the decision of a kubelet that applies the strategy itself (KEP-6007)."""
+        """Return the strategy's decision (``core.steering.wanted``)."""
 
     def worse(self, unit: Request, withheld: Withheld, /) -> Harm | None:
         """Return how the request is worse off than with true topology, if it is."""

@@ -67,6 +67,7 @@ _HARMS: Mapping[Harm, str] = {
     Harm.WIDER: "would be spread over more NUMA nodes",
     Harm.NOT_PREFERRED: "would not be as narrow as the hardware allows",
     Harm.LESS_ALIGNED: "would have fewer resources aligned",
+    Harm.WITHOUT_CPUS: "would get a NUMA node without CPUs",
 }
 
 

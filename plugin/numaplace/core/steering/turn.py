@@ -44,6 +44,7 @@ from numaplace.core.steering.init_containers import deciding_init_container
 from numaplace.core.steering.preconditions import node_refusal, shares_refusal
 from numaplace.core.steering.published_topology import affordable_marker, published_devices, with_marker
 from numaplace.core.steering.search import Search
+from numaplace.core.steering.wanted import wanted_result
 from numaplace.core.topology_manager.merge import ProvidersHints
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import PolicyResult, merge
@@ -168,6 +169,14 @@ class _Planning:
         node = self.node
         return merge(node.policy or PolicyName.NONE, hints, node.topology, options or node.options)
 
+    def wanted(
+        self, hints: ProvidersHints, options: PolicyOptions, *, stock: PolicyResult | None = None
+    ) -> PolicyResult:
+        by_strategy = partial(self.merge, options=options)
+        return wanted_result(
+            hints, self.node.topology, stock=stock or self.merge(hints), by_strategy=by_strategy
+        )
+
     def options_for(self, resources: Sequence[ResourceName]) -> PolicyOptions:
         """Return the options of a kubelet that applies the pod's strategy itself."""
         options = self.settings.options_for(self.pod, resources)
@@ -188,7 +197,7 @@ class _Planning:
             turn = Turn(steered, tuple(admission.steps))
             if not turn.steers:
                 steps, refusal = turn.steps, self._why_unsteered(turn.steps, stock)
-            elif (worse := _harm(steered, stock)) is not None:
+            elif (worse := _harm(steered, stock, node)) is not None:
                 refusal = Refusal(Reason.UNSAFE, request=Request.of(amounts_of(pod, None)), harm=worse)
             elif not self._holds_at_worst(steered):
                 refusal = Refusal(Reason.UNSEEN, mask=turn.mask)
@@ -218,7 +227,7 @@ class _Planning:
         found = prediction_of(
             LoadedKubelet(node, self.state, withheld=relevant, merge=decide).admit_once(pod), pod
         )
-        return _harm(found, turn.prediction) is not None or not self._holds_at_worst(found)
+        return _harm(found, turn.prediction, node) is not None or not self._holds_at_worst(found)
 
     def _holds_at_worst(self, prediction: PodPrediction) -> bool:
         return holds_at_worst(self.node, self.state, self.pod, prediction, merge=self.merge)
@@ -241,7 +250,7 @@ class _Planning:
         devices = [name for name in managed if name in self.state.devices]
         if not stock.admitted or not managed:
             return 0
-        strategic = partial(self.merge, options=self.options_for(devices))
+        strategic = partial(self.wanted, options=self.options_for(devices))
         wanted = Turn(predict_pod(self.node, self.state, self.pod, merge=strategic)).mask
         return 0 if wanted == Turn(stock).mask else wanted
 
@@ -259,7 +268,7 @@ def grants_of(containers: Iterable[Container], node: KubeletModel) -> tuple[Gran
     )
 
 
-def _harm(steered: PodPrediction, stock: PodPrediction) -> Harm | None:
+def _harm(steered: PodPrediction, stock: PodPrediction, node: KubeletModel) -> Harm | None:
     """Return how the steered pod may be worse off than without steering, or ``None`` if it is not.
 
     Any container without a preferred hint counts as harm, because a container that is spread over NUMA nodes
@@ -269,6 +278,12 @@ def _harm(steered: PodPrediction, stock: PodPrediction) -> Harm | None:
         return Harm.REFUSED
     if not steered.certain or not all(one.preferred for one in steered.units.values()):
         return Harm.NOT_PREFERRED
+    # A steered container can take the room of a later one, which is then left with a NUMA node without CPUs.
+    for name, one in steered.units.items():
+        avoided = node.topology.without_cpus_outside(stock.units[name].mask if stock.admitted else 0)
+        # A container without aligned resources has the mask of all NUMA nodes.
+        if one.mask != node.topology.mask and (one.mask or 0) & avoided:
+            return Harm.WITHOUT_CPUS
     if not stock.admitted:
         return None
     found = (harm(one, instead_of=stock.units[name]) for name, one in steered.units.items())
@@ -296,7 +311,7 @@ class _SteeredAdmission:
             return stock
         aligned = [name for name, offered in hints[0].items() if offered is not None]
         options = self._planning.options_for(aligned)
-        wanted = self._planning.merge(hints, options)
+        wanted = self._planning.wanted(hints, options, stock=stock)
         results: dict[tuple[tuple[ResourceName, int], ...], PolicyResult] = {(): stock}
 
         def result(withheld: Withheld) -> PolicyResult:

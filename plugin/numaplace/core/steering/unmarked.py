@@ -106,12 +106,13 @@ class MarkerNeeds:
     def _has_choice(self, pod: Pod, amounts: Amounts) -> bool:
         """Return whether the strategy scores these amounts, and can choose between NUMA nodes for them.
 
-        The marker selects a single NUMA node. So at least two NUMA nodes must each be large enough.
+        The marker selects a single NUMA node. So at least two NUMA nodes with CPUs must each be large enough.
         """
         options = self._settings.options_for(pod, amounts.keys() & self._located)
         if options.strategy is Strategy.NONE or not any(map(options.weights.of, amounts)):
             return False
-        large_enough = self._snapshot.nodes_large_enough(amounts)
+        avoided = self._node.topology.without_cpus
+        large_enough = [one for one in self._snapshot.nodes_large_enough(amounts) if not avoided >> one & 1]
         if len(large_enough) < 2:
             return False
         all_others = self._node.topology.mask & ~(1 << large_enough[-1])

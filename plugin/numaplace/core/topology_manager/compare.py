@@ -52,6 +52,8 @@ class Rule(StrEnum):
     BEST_FIT = "best-fit"
     """The kubelet has no such rule. Only ``core.placement`` chooses in this way."""
     LOWEST_ID = "lowest-id"
+    WITHOUT_CPUS = "without-cpus"
+    """Nor has it this rule, which is that of ``core.steering.wanted``."""
 
 
 class Comparison(NamedTuple):

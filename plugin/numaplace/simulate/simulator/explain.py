@@ -216,7 +216,9 @@ def _explained(
     return replace(
         view_of(decision, options=options, withheld=steered.decision.withheld),
         steered=steered,
-        by_strategy=None if ranking is None else view_of(ranking.decision, options=ranking.options),
+        by_strategy=None
+        if ranking is None
+        else view_of(ranking.decision, options=ranking.options, avoided=ranking.avoided),
     )
 
 
@@ -229,6 +231,7 @@ def _decision(
     policy: PolicyName,
     options: PolicyOptions,
     withheld: Withheld = NOTHING_WITHHELD,
+    avoided: frozenset[int] = frozenset(),
 ) -> DecisionView:
     filtered = filter_providers_hints(decision.hints)
     if policy is PolicyName.SINGLE_NUMA_NODE:
@@ -252,7 +255,7 @@ def _decision(
         vetoes = tuple(resource for resource in hinted if mask not in by_mask[resource])
         candidate = merged.get(mask)
         chosen = selection is not None and candidate is selection.chosen
-        lost_by = None
+        lost_by = Rule.WITHOUT_CPUS if mask in avoided else None
         if candidate is not None and selection is not None and not chosen:
             lost_by = compare(selection.chosen, candidate, criteria).rule
         return MaskView(
