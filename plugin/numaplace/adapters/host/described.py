@@ -16,6 +16,7 @@ from numaplace.adapters.host.functions_by_id import by_any_rule
 from numaplace.adapters.host.pci import PCI_ADDRESS, PCI_DEVICES, read_numa_node
 from numaplace.adapters.host.places import PciPlaces
 from numaplace.adapters.host.roots import HostRoots
+from numaplace.adapters.host.sriov.function import rdma_devices
 from numaplace.adapters.host.switch_ports import SwitchPorts
 from numaplace.core.model.names import DeviceId
 from numaplace.core.model.pci import site_of
@@ -92,7 +93,7 @@ class HostFunctions:
             path=path,
             nodes=(node,) if node is not None and node in self._numa_nodes else (),
             has_rdma=exists(f"{directory}/infiniband_verbs"),
-            rdma_names=names_in(f"{directory}/infiniband"),
+            rdma_names=rdma_devices(directory),
             has_real_root_port=has_real_root_port(self._roots, site_of(path, 0)),
         )
 

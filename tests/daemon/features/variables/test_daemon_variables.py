@@ -265,7 +265,9 @@ def added(adjustment):
     return ours({one.key: one.value for one in adjustment.env})
 
 
-async def test_nri_adds_the_nics_of_a_plugin_that_is_not_relayed(site):
+@pytest.mark.parametrize("rdma_mode", ["shared", "exclusive"])
+async def test_nri_adds_the_nics_of_a_plugin_that_is_not_relayed(site, rdma_mode):
+    """In RDMA's exclusive mode, the sandbox has taken the RDMA devices before the container is created."""
     node = Node(site, FakeRuntime(site.root / "nri.sock", PATIENT_RUNTIME))
     vfs = [device(site.host.vf(port, 0)) for port in PORTS]
     async with (
@@ -280,6 +282,8 @@ async def test_nri_adds_the_nics_of_a_plugin_that_is_not_relayed(site):
         assert early == right(site, admission, nics=())
         assert not served.count(OMITTED)
         node.sandbox(pod("p"), admission)
+        for port in PORTS if rdma_mode == "exclusive" else ():
+            site.host.tree.remove(f"{site.host.tree.pci(site.host.vf(port, 0))}/infiniband")
         assert added(await create(node.runtime, "p", admission.uid, early)) == {
             name: full[name] for name in ("NIC_PCI", "NIC_RDMA")
         }
