@@ -120,6 +120,15 @@ class PodSpecs:
         if self._reader is not None:
             self._reader.listed(change)
 
+    def replaced(self, key: PodKey) -> None:
+        """Forget the Pods API's spec of that name, because the runtime reports a pod with another UID.
+
+        A List has no UIDs. So it does not show that a StatefulSet has replaced a pod without devices since
+        the previous List.
+        """
+        if self._reader is not None:
+            self._reader.forget([key])
+
     def kubelet_restarted(self) -> None:
         if self._reader is not None:
             self._reader.kubelet_restarted()

@@ -10,7 +10,7 @@ from numaplace.core.managers.admission import Scope
 from numaplace.core.model.pod import ContainerKind
 from numaplace.core.pinning.devices import UNATTRIBUTED
 from numaplace.core.pinning.ledger import EMPTY
-from numaplace.core.pinning.lifecycle import assign, reserve
+from numaplace.core.pinning.lifecycle import assign, fits_reservation, reserve
 from numaplace.core.topology_manager.options import PolicyName
 
 STRICT = PolicyName.SINGLE_NUMA_NODE
@@ -58,3 +58,19 @@ def test_the_devices_of_an_init_container_are_reused(scope, owner):
 def test_nothing_is_reserved_for_a_pod_in_the_shared_pool():
     spec = pod("a", cpu=0, memory=0, gpu=1)
     assert reserved(allocator(policy=STRICT), spec, "main", {}).ledger == EMPTY
+
+
+@pytest.mark.parametrize(
+    ("reserved_cpus", "cpus", "mask", "fits"),
+    [
+        pytest.param(2, 2, 0b01, True, id="as planned"),
+        pytest.param(2, 2, 0, True, id="devices without a NUMA node"),
+        pytest.param(9, 9, 0b01, True, id="larger than a NUMA node"),
+        pytest.param(2, 2, 0b10, False, id="other devices"),
+        pytest.param(2, 4, 0b01, False, id="resized while it waited"),
+    ],
+)
+def test_a_reservation_replaces_a_plan_only_if_it_fits(reserved_cpus, cpus, mask, fits):
+    node = allocator()
+    ledger = reserved(node, pod("a", cpu=reserved_cpus, gpu=1), "main", {}).ledger
+    assert fits_reservation(node, ledger, pod("a", cpu=cpus, gpu=1), "main", masks={"main": mask}) == fits

@@ -21,7 +21,7 @@ from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.memory.requests import is_placed
 from numaplace.core.managers.memory.static import StaticMemoryPolicy
-from numaplace.core.model.mask import mask_of, union_of, width
+from numaplace.core.model.mask import is_subset, mask_of, union_of, width
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices
@@ -71,7 +71,7 @@ def reserve(
     If the plan has a ``refusal``, the caller must reject the pod. Otherwise the caller keeps the plan's
     ledger.
     """
-    finished = _finished_before(pod, container)
+    held, unlocated = _with_init_devices(allocator, pod, container, devices=devices, held=held)
     without_resources = {
         other.name
         for other in pod.in_order
@@ -79,7 +79,7 @@ def reserve(
         and not is_pinned(allocator, pod, other)
         and devices.keys().isdisjoint(other.limits)
     }
-    ledger, remaining = _without_reservation(ledger, pod), _without(pod, finished | without_resources)
+    ledger, remaining = _without_reservation(ledger, pod), _without(pod, unlocated | without_resources)
     planned = plan(
         allocator,
         ledger,
@@ -93,6 +93,29 @@ def reserve(
     if any(is_pinned(allocator, pod, candidate) for candidate in pod.in_order):
         return planned
     return replace(planned, ledger=ledger)
+
+
+def _with_init_devices(
+    allocator: Allocator, pod: Pod, container: str, *, devices: Devices, held: HeldDevices
+) -> tuple[HeldDevices, set[str]]:
+    """Add the devices of the init containers before this container; also return those that cannot be planned.
+
+    During the admission, no init container has run yet, so each still needs its CPUs and memory. But a List
+    does not show an init container's devices. Under the scope ``pod``, any of the pod's devices can stand for
+    them, because all containers get the same NUMA nodes.
+    """
+    completed, unlocated = dict(held), set()
+    for name in _finished_before(pod, container):
+        limits, own = named(pod, name).limits, {}
+        for resource in devices.keys() & limits.keys():
+            of_pod = sorted({id_ for ids in held.values() for id_ in ids.get(resource, ())})
+            own[resource] = frozenset(of_pod[: limits[resource]])
+            if len(of_pod) < limits[resource] or (
+                limits[resource] and allocator.settings.scope is not Scope.POD
+            ):
+                unlocated.add(name)
+        completed[name] = {**own, **held.get(name, {})}
+    return completed, unlocated
 
 
 def mask_for_devices(allocator: Allocator, planned: PodPlan, container: str) -> int:
@@ -153,6 +176,26 @@ def assign(
     return planned.ledger.created(pod.uid, container), planned.containers
 
 
+def fits_reservation(
+    allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, masks: Mapping[str, int]
+) -> bool:
+    """Return whether the pod's reservation can replace a plan that has timed out.
+
+    ``masks`` has the NUMA nodes of each container's leading devices. A holding may have more NUMA nodes than
+    they, if it is too large for them, or fewer, if it has fewer CPUs than devices.
+    """
+    reserved = ledger.of_pod(pod.uid)
+    if pod.uid not in ledger.planned_at or container not in reserved:
+        return False
+    for one in pod.in_order:
+        if (holding := reserved.get(one.name)) is not None:
+            used = allocator.mask_of_cpus(holding.cpu_bits) or mask_of(holding.memory_nodes)
+            is_beside = is_subset(masks[one.name], used) or is_subset(used, masks[one.name])
+            if not is_beside or holding.cpu_bits.bit_count() != exclusive_cpus(pod, one):
+                return False
+    return True
+
+
 def assign_cpus(allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, mask: int) -> Ledger:
     """Assign only this container's CPUs, preferring the mask's NUMA nodes. Used when a plan times out."""
     ledger, key = _without_reservation(ledger, pod), (pod.uid, container)
@@ -179,6 +222,17 @@ def rerun_init(
     borrowed = allocator.cpu.choose(CpuState(), wanted, None, reusable=bits)
     memory = tuple(replace(block, size_bytes=0) for holding in holdings for block in holding.memory)
     return ledger.with_holding((pod.uid, container), Holding(borrowed, memory, created=True))
+
+
+def without_finished(ledger: Ledger, pod: Pod, existing: Collection[str]) -> tuple[Ledger, Pod]:
+    """Remove the init containers that precede an ``existing`` container from the ledger and from the pod.
+
+    They may have run while numaplace was not connected, so that no event would ever release their CPUs.
+    """
+    last = next((one.name for one in reversed(pod.in_order) if one.name in existing), None)
+    finished = _finished_before(pod, last).difference(existing) if last else set()
+    holders = [(pod.uid, name) for name in finished if ledger.of(pod.uid, name)]
+    return ledger.without(holders), _without(pod, finished)
 
 
 def named(pod: Pod, container: str) -> Container:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 
 import pytest
@@ -204,8 +205,8 @@ async def test_the_quota_is_lifted_while_the_cpus_are_exclusive(node):
     async with node.serving("exclusive"):
         upf = await whole(node, "upf", 4)
         assert upf.resources.cpu_quota == -1
-        for cores, quota in ((4, -1), (2, -1), (1.5, 150_000), (3, -1)):
-            assert (await node.runtime.update_container(upf.id, limited(cores))).resources.cpu_quota == quota
+        more_memory = replace(limited(4), memory_limit_bytes=2 * GI)
+        assert (await node.runtime.update_container(upf.id, more_memory)).resources.cpu_quota == -1
         # The kubelet's cpuCFSQuota is false.
         assert (await node.run("plain", cores=2, memory_limit_bytes=GI)).resources.cpu_quota == 0
     await node.runtime.until_connected(connected=False)
@@ -214,7 +215,39 @@ async def test_the_quota_is_lifted_while_the_cpus_are_exclusive(node):
         assert (node.now(upf).cpu_quota, node.now(late).cpu_quota) == (-1, -1)
     await node.runtime.until_connected(connected=False)
     async with node.serving("follow"):
-        assert (node.now(upf).cpus, node.now(upf).cpu_quota) == ("0-15", 300_000)
+        assert (node.now(upf).cpus, node.now(upf).cpu_quota) == ("0-15", 400_000)
+
+
+@pytest.mark.parametrize("sizes", [(2, 4), (4, 2), (2, 4, 2), (1.5, 3), (2, 1.5, 2)], ids=str)
+@pytest.mark.parametrize("down_at", ["neither", "creation", "resize"])
+async def test_a_resized_container_keeps_the_quota_from_which_the_kubelet_reads_its_limit(
+    node, sizes, down_at
+):
+    @asynccontextmanager
+    async def daemon(step):
+        async with nullcontext() if step == down_at else node.serving("exclusive"):
+            yield
+        await node.runtime.until_connected(connected=False)
+
+    async with daemon("creation"):
+        quota = {"cpu_quota": int(sizes[0] * 100_000), "cpu_period": 100_000}
+        db = await node.run("db", cores=sizes[0], memory_limit_bytes=GI, **quota)
+    async with daemon("resize"):
+        for cores in sizes[1:]:
+            resized = await node.runtime.update_container(db.id, limited(cores))
+            assert resized.resources.cpu_quota == cores * 100_000
+    async with daemon("restart"):
+        assert (len(parse_cpulist(node.now(db).cpus)), node.now(db).cpu_quota) == (cores, cores * 100_000)
+
+
+async def test_a_container_that_was_resized_under_an_earlier_release_gets_its_quota_back(node):
+    async with node.serving("exclusive"):
+        db = await whole(node, "db", 2)
+        db = await node.runtime.update_container(db.id, limited(4))
+    await node.runtime.until_connected(connected=False)
+    node.runtime.containers[db.id] = replace(db, resources=replace(db.resources, cpu_quota=-1))
+    async with node.serving("exclusive"):
+        assert node.now(db).cpu_quota == 400_000
 
 
 @pytest.mark.parametrize("created_quota", [-1, 400_000])

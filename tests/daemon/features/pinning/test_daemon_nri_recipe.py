@@ -18,6 +18,7 @@ from nri_site import PATIENT_RUNTIME, Node, page
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import Container, Resources
 from numaplace.core.pinning.annotation import ANNOTATION
+from numaplace.core.pinning.lifecycle import assign
 from numaplace.daemon.features.pinning.exclusive import ExclusiveCpus
 from numaplace.daemon.features.pinning.holdings import Holdings
 from numaplace.demo.emulator import ContainerSpec
@@ -43,12 +44,12 @@ class RecipeNode(Node):
         super().__post_init__()
         self.specs, self.admitted = {}, {}
 
-    def recipe(self, strategy=SPREAD, *, scope="pod", **more):
-        nri = {"reservedCPUs": "0,8", "memory": True}
+    def recipe(self, strategy=SPREAD, *, scope="pod", memory=True, **more):
+        nri = {"reservedCPUs": "0,8", "memory": memory}
         return self.serving("exclusive", nri=nri, strategy=strategy, placement={"scope": scope}, **more)
 
-    async def admit(self, name, *boxes, sandbox=True):
-        spec = self.specs[name] = pod(name, containers=boxes)
+    async def admit(self, name, *boxes, sandbox=True, init=()):
+        spec = self.specs[name] = replace(pod(name, containers=boxes), init_containers=init)
         self.admitted[name] = await self.site.kubelet.admit(spec)
         if sandbox:
             self.sandbox(spec, self.admitted[name])
@@ -60,8 +61,16 @@ class RecipeNode(Node):
         for container in containers or boxes:
             await self.start(sandbox, container, limits(boxes[container]))
 
-    async def launch(self, name, *boxes):
-        await self.admit(name, *boxes)
+    async def initialize(self, name):
+        sandbox = self.sandbox(self.specs[name], self.admitted[name])
+        for spec in self.specs[name].init_containers:
+            made = await self.start(sandbox, spec.name, limits(spec))
+            if not spec.restart_policy:
+                await self.runtime.stop_container(made.id)
+
+    async def launch(self, name, *boxes, init=()):
+        await self.admit(name, *boxes, init=init)
+        await self.initialize(name)
         await self.create(name)
         return self.homes(name)
 
@@ -197,6 +206,47 @@ async def test_after_a_restart_a_waiting_container_comes_before_a_pod_that_may_c
         assert (node.homes("pod"), node.homes("batch")) == ([0], [1])
 
 
+# Init containers, and replaced pods.
+
+
+@pytest.mark.parametrize("of_main", [{}, {GPU: 1}, {GPU: 2}], ids=str)
+@pytest.mark.parametrize("of_init", [{}, {GPU: 1}, {VF: 1}], ids=str)
+async def test_a_pod_goes_where_its_large_init_container_fits(node, of_init, of_main):
+    async with node.recipe(PACK):
+        await node.launch("busy", box("main", 2, gib=22))
+        init = (box("convert", 1, of_init, gib=12),)
+        assert await node.launch("pod", box("main", 2, of_main, gib=4), init=init) == [1]
+
+
+async def exclusive_count(served):
+    return sum(len(parse_cpulist(one["exclusive"])) for one in (await page(served))["numaNodes"])
+
+
+@pytest.mark.parametrize(("cpus", "held"), [(2, 3), (0.5, 1)])
+@pytest.mark.parametrize("memory", [True, False])
+async def test_an_init_container_that_ran_without_the_daemon_holds_no_cpus(node, memory, cpus, held):
+    sidecar = replace(box("proxy", 1), restart_policy="Always")
+    await node.admit("pod", box("main", cpus), init=(sidecar, box("restore", 6)))
+    await node.initialize("pod")
+    await node.create("pod")
+    async with node.recipe(memory=memory) as served:
+        assert await exclusive_count(served) == held
+
+
+async def test_a_replica_that_is_replaced_between_two_lists_passes_on_its_numa_node(node):
+    """The first container alone would go to NUMA node 0, so the successor needs its own spec."""
+    async with node.recipe(PACK) as served:
+        await node.launch("other", box("main", 4))
+        assert await node.launch("db", box("a", 2), box("b", 4)) == [1]
+        await node.runtime.stop_pod("sandbox-db")
+        for name in "ab":
+            await node.runtime.remove_container(node.made("db", name).id)
+        await node.site.kubelet.remove(node.specs["db"])
+        node.admitted["db"] = await node.site.kubelet.admit(replace(node.specs["db"], uid="successor"))
+        await node.create("db")
+        assert (node.homes("db"), await exclusive_count(served)) == ([1], 10)
+
+
 # Reservations.
 
 
@@ -262,6 +312,36 @@ async def test_a_waiting_pod_that_is_deleted_frees_its_cpus(node):
         await wait_an_hour(served)
         await node.site.kubelet.remove(node.specs["gpu"])
         assert await node.launch("batch", box("main", 4)) == [0]
+
+
+@pytest.fixture
+def starve(monkeypatch):
+    """Return a function after which the daemon's clock jumps by a second at the start of each assignment."""
+
+    def begin(served):
+        def jumping(*args, **more):
+            served.clock.skip(1)
+            return assign(*args, **more)
+
+        monkeypatch.setattr("numaplace.daemon.features.pinning.holdings.assign", jumping)
+
+    return begin
+
+
+async def test_a_starved_daemon_keeps_the_plan_of_the_admission(node, starve):
+    async with node.recipe() as served:
+        await node.launch("first", box("main", 1, {VF: 1}))
+        starve(served)
+        assert await node.launch("pod", box("helper", 1), box("main", 2, {VF: 1})) == [1]
+        assert (await complaints(served), served.count("numaplace_nri_fallbacks_total")) == ([], 0)
+
+
+async def test_a_starved_daemon_gives_only_cpus_to_a_pod_without_a_reservation(node, starve):
+    async with node.recipe() as served:
+        starve(served)
+        await node.launch("pod", box("main", 2))
+        assert await complaints(served) == [("pod", "memory")]
+        assert served.count("numaplace_nri_fallbacks_total") == 1
 
 
 # Splits.

@@ -42,6 +42,15 @@ def test_a_force_deleted_pod_does_not_end_its_successor(order):
     assert lives.take_ended(running, listing(STOPPED), lambda: specs) == {"old"}
 
 
+def test_an_outdated_spec_does_not_keep_a_replaced_pod():
+    specs = SimpleNamespace(pods={STOPPED: SimpleNamespace(uid="old")})
+    lives = PodLives(lambda: 0.0)
+    for uid in ("old", "new"):
+        lives.runs_in(SimpleNamespace(id=uid, uid=uid, namespace="default", name="stopped", annotations={}))
+    lives.stopped(SimpleNamespace(id="old", uid="old"))
+    assert lives.take_ended(SimpleNamespace(started_pods={}), listing(STOPPED), lambda: specs) == {"old"}
+
+
 def planned_pod_has_ended(*lists, spec=None):
     """Return for each pair of a List's time and entries whether the pod has ended by then."""
     specs = SimpleNamespace(pods={WAITING: spec} if spec else {})
@@ -74,6 +83,11 @@ def test_a_planned_pod_may_have_devices_that_only_its_init_container_requests():
 
 def test_a_planned_pod_outlasts_the_list_of_a_starting_kubelet():
     assert planned_pod_has_ended((1, with_devices()), (2, {}), (3, {RUNNING: ()})) == [False, False, True]
+
+
+def test_a_force_deleted_pod_that_cannot_be_killed_keeps_a_deleted_planned_pod_for_two_minutes():
+    lists = (1, with_devices()), (1000, {}), (1120, {}), (1121, {})
+    assert planned_pod_has_ended(*lists) == [False, False, False, True]
 
 
 def test_a_planned_pod_without_devices_lasts_as_long_as_an_admission_may_take():

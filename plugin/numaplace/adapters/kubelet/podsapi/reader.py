@@ -89,13 +89,16 @@ class PodsReader:
     def listed(self, change: ListChange) -> None:
         """Apply a new List. Forget a spec if its namespace and name may now belong to another pod."""
         before, self._listed = self._listed, frozenset(change.entries)
-        replaced = change.pods.gone | change.pods.emptied | (change.pods.added & before)
-        self._found = _without(self._found, replaced)
-        self._replaced_since_sent |= replaced
-        self._not_found -= replaced
-        self._keep_listed_pods()
+        self.forget(change.pods.gone | change.pods.emptied | (change.pods.added & before))
         if change.pods and self._missing(self._listed):
             self._missing_any.set()
+
+    def forget(self, replaced: Collection[PodKey]) -> None:
+        """Drop the specs of these names, so that ``read`` requests them again."""
+        self._found = _without(self._found, replaced)
+        self._replaced_since_sent.update(replaced)
+        self._not_found.difference_update(replaced)
+        self._keep_listed_pods()
 
     def expect(self) -> None:
         """Start a call early, because a pod is under admission that no List has shown yet."""

@@ -43,12 +43,13 @@ from numaplace.daemon.features.pinning.specs import (
     as_found,
     has_pods_shares,
     known_spec,
+    limit_quota,
     resized_spec,
     spec_of,
 )
 from numaplace.daemon.features.pinning.starts import FailedStarts, with_their_pods
 from numaplace.daemon.node_state import NodeStateHolder
-from numaplace.daemon.preference.decider import Pods
+from numaplace.daemon.pod_specs import PodSpecs
 from numaplace.util.slices import in_slices
 
 WAIT_SECONDS = 0.6
@@ -88,7 +89,7 @@ class ExclusiveCpus(Plugin):
         sysfs: Path,
         node: NodeStateHolder,
         devices: DeviceNodes,
-        pods: Pods,
+        pods: PodSpecs,
         others_pin: Callable[[], str],
         report: NriReport,
         clock: Callable[[], float],
@@ -182,6 +183,7 @@ class ExclusiveCpus(Plugin):
             running, known = self._running.add(pod, container), before.by_id.get(container.id)
             if known:
                 running.degraded, running.first_bits = known.degraded, known.first_bits
+                running.keeps_quota |= known.keeps_quota
         found = [(pod, container) for pod, container in found if container.id in self._running.by_id]
         if self._others_pin():
             # Mark the kubelet's cpusets as foreign. Otherwise numaplace would overwrite them if the kubelet
@@ -327,6 +329,7 @@ class ExclusiveCpus(Plugin):
                 self._report.pinned(
                     self.holdings.describe(pod, running.name, self.ledger.holdings[running.key])
                 )
+        running.keeps_quota |= 0 < requested.cpu_quota != limit_quota(running.container.resources)
         resources = after_update(running.container.resources, requested)
         running.container = replace(running.container, resources=resources)
         if requested.cpu_quota:
@@ -418,6 +421,8 @@ class ExclusiveCpus(Plugin):
         """Read what a plan for this container depends on: its devices, its spec, and pods that have ended."""
         uid = PodUid(pod.uid)
         lacks_spec = known_spec(pod, self._pods.specs) is None
+        if lacks_spec and pod.key in self._pods.specs.pods:
+            self._pods.replaced(pod.key)
         # Without a spec, only a List reveals pod-level resources and init containers.
         needs_list = lacks_spec and (
             self._pods.has_source or has_pods_shares(pod, container) or bool(self.ledger.of_pod(uid))

@@ -30,12 +30,14 @@ from numaplace.core.pinning.ledger import EMPTY, Holding, Ledger, cpu_state, sha
 from numaplace.core.pinning.lifecycle import (
     assign,
     assign_cpus,
+    fits_reservation,
     is_pinned,
     mask_for_devices,
     named,
     needs_plan,
     rerun_init,
     reserve,
+    without_finished,
 )
 from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.plan import ContainerPlan, is_decided_by_scores, plan
@@ -211,6 +213,7 @@ class Holdings:
         If ``may_fail`` is true and the container cannot get its exclusive CPUs, this raises
         ``PodRefusedError`` and leaves the ledger unchanged.
         """
+        self.ledger, _ = without_finished(self.ledger, spec, self.running.of_pod(spec.uid))
         before, name = self.ledger, running.name
         holding = before.holdings.get(running.key)
         if holding is not None and holding.foreign:
@@ -363,7 +366,9 @@ class Holdings:
         """
         self.lives.holds(pod)
         devices, held = self._devices.for_plan(spec)
-        spec = with_devices(spec, held)
+        self.ledger, spec = without_finished(
+            self.ledger, with_devices(spec, held), self.running.of_pod(spec.uid)
+        )
         try:
             self.ledger, plans = assign(
                 self.allocator,
@@ -375,10 +380,12 @@ class Holdings:
                 interrupt=Deadline(self._clock, until_seconds),
             )
         except TimeoutError:
-            self._report.fell_back(pod, name)
-            self.ledger = assign_cpus(
-                self.allocator, self.ledger, spec, name, mask=union_of(self._devices.of(pod, name))
-            )
+            masks = {one.name: union_of(self._devices.of(pod, one.name)) for one in spec.in_order}
+            if fits_reservation(self.allocator, self.ledger, spec, name, masks=masks):
+                self.ledger = self.ledger.created(spec.uid, name)
+            else:
+                self._report.fell_back(pod, name)
+                self.ledger = assign_cpus(self.allocator, self.ledger, spec, name, mask=masks[name])
             return ()
         self._count(spec.uid, plans.values())
         return plans[name].lacking if name in plans else ()

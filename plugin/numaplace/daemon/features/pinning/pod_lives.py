@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
+from math import inf
 
 from numaplace.adapters.nri.values import Pod
 from numaplace.core.model.names import PodKey, is_extended_resource
@@ -18,6 +19,12 @@ from numaplace.daemon.features.pinning.specs import known_spec
 
 ADMISSION_SECONDS = 120.0
 """How long a planned pod may take to get its devices. A vendor plugin can delay that by a minute."""
+INCOMPLETE_SECONDS = 120.0
+"""How long Lists that lack running pods delay the end of a planned pod.
+
+A kubelet that is starting sends such Lists briefly. But they last as long as the process of a force-deleted
+pod cannot be killed, as on hung storage.
+"""
 
 
 def has_devices(uid: PodUid, key: PodKey, listed: ListChange, specs: Specs) -> bool:
@@ -66,6 +73,7 @@ class PodLives:
         self._lives: dict[PodUid, _Life] = {}
         self._latest: dict[PodKey, PodUid] = {}
         self._last_complete: Entries = {}
+        self._incomplete_since_seconds = inf
 
     @property
     def names(self) -> Mapping[PodUid, PodKey]:
@@ -128,22 +136,27 @@ class PodLives:
     ) -> set[PodUid]:
         """Forget and return the pods that have ended."""
         is_complete, ended = self._is_complete(listed.entries, running), set()
+        now_seconds = listed.taken_at_seconds
+        self._incomplete_since_seconds = (
+            inf if is_complete else min(self._incomplete_since_seconds, now_seconds)
+        )
+        is_overdue = now_seconds - self._incomplete_since_seconds > INCOMPLETE_SECONDS
         for uid in self.idle(running):
             life = self._lives[uid]
             unlisted = life.key not in listed.entries and not self.is_newer_than(uid, listed)
             if life.sandbox is None:
-                is_late = listed.taken_at_seconds - life.since_seconds > ADMISSION_SECONDS
+                is_late = now_seconds - life.since_seconds > ADMISSION_SECONDS
                 is_rejected = is_late and not has_devices(uid, life.key, listed, specs())
-                is_over = (unlisted or is_rejected) and is_complete
+                is_over = (unlisted or is_rejected) and (is_complete or is_overdue)
             elif life.stopped:
                 is_over = (unlisted and is_complete) or known_spec(life.sandbox, specs()) is None
             else:
                 is_over = unlisted and is_complete
             # A force-deleted pod can still create a container, or be reported, after a new pod has taken its
             # name. The new pod is then wrongly marked as superseded, so the spec decides which UID is
-            # current.
+            # current. But the spec can lag behind, so it does not keep a pod whose sandbox has stopped.
             spec = specs().pods.get(life.key) if life.superseded and life.sandbox else None
-            if is_over or (life.superseded and (spec is None or spec.uid != uid)):
+            if is_over or (life.superseded and (life.stopped or spec is None or spec.uid != uid)):
                 ended.add(uid)
         self._forget(ended)
         return ended

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from numaplace.adapters.nri.values import NO_QUOTA, Container, ContainerState, Pod, Update
+from numaplace.adapters.host.host import parse_cpulist
+from numaplace.adapters.nri.values import NO_QUOTA, Container, ContainerState, Pod, Resources, Update
 from numaplace.core.managers.cpu.bits import cpu_list
 from numaplace.core.managers.cpu.state import ContainerKey
 from numaplace.core.model.names import PodKey
@@ -37,6 +38,7 @@ class Running:
       of those devices, and the container's CPU request in millicores.
     - ``first_bits`` is a bit set of the exclusive CPUs that the container was created with. If those are not
       known, the first exclusive CPUs that numaplace saw for the container are used instead.
+    - ``keeps_quota`` is true if the container's CPU limit may have changed since its creation (``_quota``).
     """
 
     id: str
@@ -51,6 +53,7 @@ class Running:
     degraded: dict[Degraded, str] = field(default_factory=dict)
     follows: Follower | None = None
     first_bits: int = 0
+    keeps_quota: bool = False
 
     @property
     def name(self) -> str:
@@ -92,6 +95,7 @@ class RunningContainers:
         uid, resources = PodUid(pod.uid), container.resources
         if former := self.of_pod(uid).get(container.name):
             self.remove(former.id)
+        created_with = annotated(pod, container)
         running = Running(
             container.id,
             (uid, container.name),
@@ -100,7 +104,8 @@ class RunningContainers:
             resources.mems,
             resources.cpu_quota,
             container,
-            first_bits=(annotated(pod, container) or Holding()).cpu_bits,
+            first_bits=created_with.cpu_bits if created_with else 0,
+            keeps_quota=_may_be_resized(resources, created_with),
         )
         self.by_id[container.id] = self._by_pod.setdefault(uid, {})[container.name] = running
         if container.state in (ContainerState.RUNNING, ContainerState.PAUSED):
@@ -164,15 +169,34 @@ class RunningContainers:
         return Update(running.id, cpus, mems, quota)
 
 
+def _may_be_resized(resources: Resources, created_with: Holding | None) -> bool:
+    """Return whether a container that this daemon sees for the first time may have had another CPU limit.
+
+    The runtime reports no history. But if an earlier daemon has handled the container, and it has a quota,
+    then that daemon has left the quota, or the kubelet has set it since. Releases up to 0.10.0 also lifted
+    the quota after a resize, so without a quota, the number of CPUs decides.
+    """
+    if not resources.cpu_quota or not (resources.cpus or created_with):
+        return False
+    count = len(parse_cpulist(resources.cpus))
+    if resources.cpu_quota > 0:
+        return created_with is not None or resources.cpu_quota == count * resources.cpu_period
+    return created_with is not None and created_with.cpu_bits.bit_count() != count
+
+
 def _quota(running: Running, holding: Holding | None) -> int:
     """Return the CFS quota to set; 0 for no change.
 
     The quota is removed if the container's CPU limit equals the number of its exclusive CPUs, because the
     cpuset then enforces the limit (``DisableCPUQuotaWithExclusiveCPUs``). The kubelet would also remove the
     quota of the pod's cgroup, but NRI cannot do that.
+
+    A resized container keeps its quota, because the kubelet reads the limit for the pod's status from it
+    (``convertToAPIContainerStatuses``). Without a quota, the status would keep the old limit.
     """
     resources = running.container.resources
     quota = limit_quota(resources)
-    if quota and holding is not None and quota == holding.cpu_bits.bit_count() * resources.cpu_period:
+    is_redundant = holding is not None and quota == holding.cpu_bits.bit_count() * resources.cpu_period
+    if quota and is_redundant and not running.keeps_quota:
         quota = NO_QUOTA
     return quota if quota != running.cpu_quota else 0
