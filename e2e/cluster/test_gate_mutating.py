@@ -101,6 +101,14 @@ def test_pods_get_the_commands_affinity_and_only_they_cause_a_call(packing):
     assert spec["affinity"] == printed_affinity(marked, "pack")
 
 
+@pytest.mark.parametrize(("value", "is_marked"), [("false", False), ("true", True)])
+def test_a_pod_s_label_declines_the_marker_but_not_the_affinity(packing, value, is_marked):
+    labelled = pod(PINNED | {NVIDIA: 2}, PINNED, metadata={"labels": {"numaplace.io/inject-marker": value}})
+    spec = packing.api.create(labelled_namespace(packing, INJECT), labelled)["spec"]
+    assert [MARKER in one["resources"]["limits"] for one in spec["containers"]] == [is_marked] * 2
+    assert "affinity" in spec
+
+
 def test_upgrades_rollbacks_and_a_gate_that_fails(packing, helm):
     without_webhook = {"gate": {"injectMarker": False}, "config": {"cluster": {"fitLabels": False}}}
     for values, goal in (({"goal": "spread"}, "spread"), (without_webhook, None)):

@@ -83,6 +83,7 @@ def test_kubernetes_1_34_compiles_and_applies_every_mutating_policy():
         pod = Pod("p", apps, (Container("init", GPU), Container("sidecar", GPU, sidecar=True)))
         assert until(lambda: marked(pod), "the policy to be in force") == {"gpu", "sidecar"}
         assert marked(pod, nodeSelector={"kubernetes.io/os": "windows"}) == set()
+        assert marked(pod, labels={"numaplace.io/inject-marker": "false"}) == set()
 
         def affinity(manifest):
             return api.create("/api/v1/namespaces/np/pods?dryRun=All", manifest)["spec"].get("affinity")

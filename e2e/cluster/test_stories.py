@@ -13,8 +13,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 import pytest
+import yaml
 from cluster.builds import built
-from cluster.gated import MARKER, PODS, Worker, denial_of
+from cluster.bystanders import OPTED_OUT, Bystanders
+from cluster.gated import MARKER, NAMESPACE, PODS, Worker, denial_of
 from cluster.kep_rule import LEAST, LOWEST_ID, MOST, Machine
 from cluster.story_cluster import NUMA_NODES, StoryCluster, allocatable, story_cluster
 from docs.stories_page import KUBELET, STORIES
@@ -212,20 +214,20 @@ def test_doctor_names_the_same_pods_after_a_restart_and_its_advice_works(
     create("fraction", fraction)
     create("whole", whole, other)
     create("small", limits("100m", 128))
-    create("opted-out", whole | {MARKER: 0})
+    create("zero", whole | {MARKER: 0})
     create("node-name", whole, nodeName=worker.name)
     create("system", whole, "kube-system")
     worker.static_pods.create(shape("static", whole))
-    left_out = ("small", "opted-out", "node-name", "system", f"static-{worker.name}")
+    left_out = ("small", "node-name", "system", f"static-{worker.name}")
     try:
-        wait_for("fraction", "whole", *left_out)
+        wait_for("fraction", "whole", "zero", *left_out)
         assert set(map(tuple, homes(worker).values())) == {(0,)}
-        assert MARKER not in worker.held()["opted-out"].devices
+        assert MARKER not in worker.held()["zero"].devices
 
         before, last_line = unmarked(cluster, worker)
         assert [one["detail"] for one in before] == [f"{other}/whole", "default/fraction"]
-        assert ["inject-marker" in one["advice"] for one in before] == [True, False]
-        assert "no problem found" not in last_line
+        assert ["inject-marker=true" in one["advice"] for one in before] == [True, False]
+        assert last_line.startswith("3 warnings"), "the third is for the limit 0"
 
         worker.daemon.terminate()
         # Before kubelet 1.37, doctor would otherwise advise this restart after the daemon's exit.
@@ -237,7 +239,7 @@ def test_doctor_names_the_same_pods_after_a_restart_and_its_advice_works(
 
         gated.kubectl("label", "namespace", other, "numaplace.io/inject-marker=true")
         cluster.wait_for_marker(other)
-        gated.kubectl("delete", "pod", "fraction")
+        gated.kubectl("delete", "pod", "fraction", "zero")
         gated.kubectl("delete", "pod", "whole", "--namespace", other)
         wait_for(*left_out)
         gated.wait_for_gate()
@@ -420,3 +422,67 @@ def test_without_the_drain_the_new_scope_stops_a_running_pod(cluster: StoryClust
         gated.wait(lambda: gated.phases()["Failed"], "the kubelet to reject the pod")
         assert gated.pods()["pair"]["status"]["reason"] == "TopologyAffinityError"
     cluster.wait_until_steering(worker)
+
+
+# A mixed cluster. This test removes numaplace, so it is the last.
+
+
+def reboot_without_a_daemon(cluster: StoryCluster) -> None:
+    for worker in cluster.gated.workers:
+        for program in (worker.kubelet, worker.daemon, *worker.vendors.values()):
+            program.kill()
+        worker.runtime.reset()
+        worker.kubelet.start()
+
+
+def remove_numaplace(cluster: StoryCluster) -> None:
+    gated = cluster.gated
+    gated.stop_gate()
+    gated.kubectl("delete", "--ignore-not-found", "--filename=-", text=yaml.safe_dump_all(gated.chart))
+    gated.api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods", grace_seconds=0)
+
+
+def through_trouble(cluster: StoryCluster, bystanders: Bystanders) -> dict[str, list[tuple[str, int, int]]]:
+    fates = {"start": bystanders.fates()}
+    reboot_without_a_daemon(cluster)
+    fates["reboot"] = bystanders.fates()
+    bystanders.add()
+    fates["no daemon"] = bystanders.fates()
+    remove_numaplace(cluster)
+    bystanders.add()
+    fates["removal"] = bystanders.fates()
+    bystanders.delete()
+    return fates
+
+
+def test_bystanders_that_follow_doctor_fare_as_without_numaplace(cluster: StoryCluster) -> None:
+    gated = cluster.gated
+    cluster.upgrade_to(STORIES[3])
+    bystanders = Bystanders(gated, OPTED_OUT)
+    bystanders.add()
+    untouched = bystanders.fates()
+    for worker in gated.workers:
+        gated.api.create(PODS, on(worker, replace(DATABASE, name=f"database-{worker.name}")))
+    gated.wait_running(4)
+    assert [homes(worker)[f"database-{worker.name}"] for worker in gated.workers] == [[1], [1]]
+
+    nodes, doctor = (cluster.shell(f"kubectl numaplace {one}").out for one in ("nodes", "doctor --all-nodes"))
+    print(nodes, doctor)
+    assert ("not steered on n1, n2" in nodes, "steering is off" in nodes) == (True, False)
+    commands = re.findall(r"^ +(kubectl label pod -n (\S+) .*)", doctor, re.MULTILINE)
+    assert [namespace for _, namespace in commands] == ["ingress", "monitoring"] * 2
+    for command, _ in commands:
+        cluster.shell(command)
+    assert "2 nodes: 2 ok" in cluster.page("Label the namespaces", gated.workers[0]).run()
+    assert bystanders.fates() == untouched
+
+    fates = through_trouble(cluster, bystanders)
+    print(fates)
+    gated.wait(
+        lambda: gated.phases() == {"Failed": 2}, "the reboot to fail the marked pods", detail=gated.phases
+    )
+    gated.clear()
+    twin = Bystanders(gated, {})
+    twin.add()
+    assert fates == through_trouble(cluster, twin)
+    assert [phase for phase, _, _ in fates["removal"]] == ["Running"] * 18

@@ -119,6 +119,11 @@ class StubRuntime:
             for sandbox in self._state.sandboxes.values():
                 sandbox.state = pb.SANDBOX_NOTREADY
 
+    def is_running(self, container_id: str) -> bool:
+        with self._state.lock:
+            found = self._state.containers.get(container_id)
+            return found is not None and found.state == pb.CONTAINER_RUNNING
+
     def all_running(self) -> dict[str, frozenset[str]]:
         """Pod name -> the names of its containers that run now; pods without any are left out."""
         found: dict[str, set[str]] = {}
