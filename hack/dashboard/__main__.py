@@ -40,8 +40,12 @@ LABEL_VALUES, ALPHABETICAL = 1, 1
 """Grafana's numbers for a query of a label's values, and for their order."""
 
 
-def _variable(name: str, label: str, query: str) -> Json:
-    """Return a variable with the values of a label; ``All`` is one short regular expression."""
+def _variable(name: str, label: str, query: str, *, all_value: str | None = ".*") -> Json:
+    """Return a variable with the values of a label.
+
+    ``All`` stands for ``all_value``, which stays short with thousands of nodes. With ``None``, it stands for
+    the listed values.
+    """
     return {
         "name": name,
         "label": label,
@@ -53,7 +57,7 @@ def _variable(name: str, label: str, query: str) -> Json:
         "sort": ALPHABETICAL,
         "multi": True,
         "includeAll": True,
-        "allValue": ".*",
+        "allValue": all_value,
         "current": {"selected": True, "text": ["All"], "value": ["$__all"]},
     }
 
@@ -75,9 +79,10 @@ def variables() -> list[Json]:
     here = 'job=~"$job"'
     return [
         {"name": "datasource", "label": "Prometheus", "type": "datasource", "query": "prometheus"},
-        _variable("job", "Job", "label_values(numaplace_build_info, job)"),
+        # Other jobs also have the metrics ``up`` and ``process_*``.
+        _variable("job", "Job", "label_values(numaplace_build_info, job)", all_value=None),
         _variable("gate", "Gate's job", "label_values(numaplace_gate_build_info, job)"),
-        _variable("node", "Node", f"label_values(numaplace_build_info{{{here}}}, node)"),
+        _variable("node", "Node", f"label_values(up{{{here}}}, node)"),
         _variable(
             "resource", "Resource", f'label_values(numaplace_allocatable{{{here},node=~"$node"}}, resource)'
         ),

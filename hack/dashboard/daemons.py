@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from hack.dashboard.panels import GREEN, RED, YELLOW, Panel, Row
+from hack.dashboard.panels import GREEN, RED, Panel, Row
 from hack.dashboard.queries import (
     AGE,
     CONNECTED,
-    FELL_BACK,
     HERE,
     OURS,
     RATE,
     REGISTERED,
     SERVED_ELSEWHERE,
     STALE_SECONDS,
-    UNHEALTHY_DEVICES,
     by_node,
     duration,
     per_second,
@@ -21,6 +19,8 @@ from hack.dashboard.queries import (
 )
 
 NODE = {"node": "Node"}
+OF_DAEMONS = f"and on (job, instance) numaplace_build_info{{{HERE}}}"
+"""Without the chart's monitors, other programs may share the daemons' job."""
 
 DECISIONS = Row(
     "Decisions",
@@ -81,7 +81,7 @@ DECISIONS = Row(
             "default deadline is 0.2 s; buckets end at 0.5 s.",
             {"p50": duration(0.5), "p90": duration(0.9), "p99": duration(0.99)},
             "s",
-            width=8,
+            width=6,
             steps=((None, GREEN), (0.2, RED)),
         ),
         Panel(
@@ -90,7 +90,7 @@ DECISIONS = Row(
             "Running containers with GPUs and NICs, by their most distant pair. GPUDirect RDMA works up to "
             "PXB by default, and on Grace up to NODE.",
             {"{{level}}": f"sum by (level) ({by_node('numaplace_paired_containers', 'level')})"},
-            width=8,
+            width=6,
             stacked=True,
             decimals=0,
         ),
@@ -100,27 +100,19 @@ DECISIONS = Row(
             "far: the machine has a nearer NIC. shared: another GPU uses the port, although a near port has "
             "no GPU. unknown: the PCI bus is flat. kubectl numaplace report lists the pods.",
             {"{{link}}": f"sum by (link) ({by_node('numaplace_gpus_with_nics', 'link')})"},
-            width=8,
+            width=6,
             stacked=True,
             decimals=0,
         ),
         Panel(
-            "bargauge",
+            "table",
             "Slowest nodes, p99 of the last hour",
             "The ten nodes with the slowest decisions. A common cause is a busy kubelet.",
-            {"{{node}}": f"topk(10, {duration(0.99, 'node', window='1h')})"},
+            # A node without decisions has the quantile NaN.
+            {"p99": f"topk(10, {duration(0.99, 'node', window='1h')} > 0)"},
             "s",
-            width=12,
-            steps=((None, GREEN), (0.05, YELLOW), (0.2, RED)),
-        ),
-        Panel(
-            "bargauge",
-            "Most fallbacks, last hour",
-            "The ten nodes with the most decisions based on incomplete state.",
-            {"{{node}}": f"topk(10, {FELL_BACK})"},
-            width=12,
-            decimals=0,
-            steps=((None, YELLOW),),
+            width=6,
+            columns=NODE,
         ),
     ),
 )
@@ -137,6 +129,7 @@ DEVICES = Row(
                 "{{resource}}: {{health}}": "sum by (resource, health) "
                 f"({by_node('numaplace_devices', 'resource', 'health', where=OURS)})"
             },
+            width=12,
             decimals=0,
         ),
         Panel(
@@ -157,14 +150,7 @@ DEVICES = Row(
                 "{{resource}}: nodes without device info": "sum by (resource) "
                 f"({by_node('numaplace_device_info_failed', 'resource', where=OURS)})",
             },
-            decimals=0,
-        ),
-        Panel(
-            "table",
-            "Nodes with unhealthy devices",
-            "Up to 20, most unhealthy devices first.",
-            {"Unhealthy": f"topk(20, {UNHEALTHY_DEVICES} > 0)"},
-            columns={**NODE, "resource": "Resource"},
+            width=12,
             decimals=0,
         ),
     ),
@@ -191,7 +177,7 @@ RELAY = Row(
         Panel(
             "timeseries",
             "Outages, rejected lists and registrations",
-            "Per 5 minutes: plugin disconnections (including restarts), rejected device lists (above the "
+            "Per 5 minutes: exits and restarts of redirected plugins, rejected device lists (above the "
             "kubelet's limit of 4 MiB, or unreadable), and registrations by result. The node's /relay "
             "endpoint shows why a registration is parked. A bypass is an allocation without a call to the "
             "attached daemon.",
@@ -226,13 +212,15 @@ RUNTIME = Row(
         Panel(
             "timeseries",
             "Connected runtimes",
-            "Nodes with nri.mode, by whether their container runtime is connected. Also disconnections per "
-            "5 minutes, including restarts of the runtime.",
+            "Nodes with nri.mode, by whether their container runtime is connected. Also, per 5 minutes: "
+            "disconnections, including restarts of the runtime, and responses that were not ok.",
             {
                 "connected": f"sum({by_node('numaplace_nri_connected')})",
                 "not connected": without(by_node("numaplace_nri_connected")),
                 "inactive": f"sum({by_node('numaplace_nri_inactive')})",
                 "disconnections": f"sum(increase(numaplace_nri_disconnections_total{{{HERE}}}[5m]))",
+                "responses: {{outcome}}": "sum by (outcome) "
+                f'(increase(numaplace_nri_answers_total{{{HERE},outcome!="ok"}}[5m]))',
             },
             decimals=0,
         ),
@@ -268,14 +256,11 @@ RUNTIME = Row(
         Panel(
             "timeseries",
             "Responses to the runtime",
-            "The p99 latency of CreateContainer, during which the runtime starts no other container, and "
-            "the rate of responses that were not ok.",
+            "The p99 latency of CreateContainer, during which the runtime starts no other container.",
             {
                 "p99": "histogram_quantile(0.99, sum by (le) "
                 f"(rate(numaplace_nri_answer_duration_seconds_bucket{{{HERE},"
                 f'method="CreateContainer"}}[{RATE}])))',
-                "{{outcome}}": "sum by (outcome) "
-                f'(rate(numaplace_nri_answers_total{{{HERE},outcome!="ok"}}[{RATE}]))',
             },
             "s",
             width=12,
@@ -346,8 +331,8 @@ KUBELET = Row(
             "Daemon memory",
             "Resident memory. The chart's limit is 256 MiB.",
             {
-                "largest": f"max(process_resident_memory_bytes{{{HERE}}})",
-                "average": f"avg(process_resident_memory_bytes{{{HERE}}})",
+                "largest": f"max(process_resident_memory_bytes{{{HERE}}} {OF_DAEMONS})",
+                "average": f"avg(process_resident_memory_bytes{{{HERE}}} {OF_DAEMONS})",
             },
             "bytes",
         ),
@@ -356,8 +341,8 @@ KUBELET = Row(
             "Daemon CPU",
             "In cores. Idle daemons use less than 0.005.",
             {
-                "largest": f"max(rate(process_cpu_seconds_total{{{HERE}}}[{RATE}]))",
-                "average": f"avg(rate(process_cpu_seconds_total{{{HERE}}}[{RATE}]))",
+                "largest": f"max(rate(process_cpu_seconds_total{{{HERE}}}[{RATE}]) {OF_DAEMONS})",
+                "average": f"avg(rate(process_cpu_seconds_total{{{HERE}}}[{RATE}]) {OF_DAEMONS})",
             },
         ),
     ),

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from hack.dashboard.panels import BLUE, GREEN, RED, UNKNOWN, YELLOW, Panel, Row
 from hack.dashboard.queries import (
+    DOWN,
     FELL_BACK,
     FIT,
     FITS,
@@ -19,7 +20,6 @@ from hack.dashboard.queries import (
     OURS,
     REGISTERED,
     RESTARTED,
-    SPLIT_SHARE,
     STALE,
     STALE_SECONDS,
     UNHEALTHY,
@@ -40,20 +40,16 @@ SIZES = (1, 2, 4, 8)
 """Of requests; bars are in the order of their queries."""
 
 
-def _stat(
-    title: str, description: str, query: str, steps: tuple[tuple[float | None, str], ...], unit: str = "short"
-) -> Panel:
-    decimals = 0 if unit == "short" else None
+def _stat(title: str, description: str, query: str, steps: tuple[tuple[float | None, str], ...]) -> Panel:
     return Panel(
         "stat",
         title,
         description,
         {title: query},
-        unit,
-        width=3,
+        width=4,
         height=4,
         steps=steps,
-        decimals=decimals,
+        decimals=0,
         empty=UNKNOWN,
     )
 
@@ -94,25 +90,10 @@ FLEET = Row(
             ODD_FROM_ONE,
         ),
         _stat(
-            "Split now",
-            "Share of the running containers that are on more NUMA nodes than they need. "
-            "`kubectl numaplace report` lists them.",
-            SPLIT_SHARE,
-            ((None, GREEN), (0.1, YELLOW), (0.25, RED)),
-            "percentunit",
-        ),
-        _stat(
             "Fragmented for $size",
             "Nodes where that many devices of a resource are free, but not on one NUMA node, although a "
             "NUMA node is large enough.",
             how_many(f"max by (node) ({FRAGMENTED})"),
-            ODD_FROM_ONE,
-        ),
-        _stat(
-            "Pod watch down",
-            "Nodes whose pods are not watched through the API server. Decisions know less about pod "
-            "requests, and pods get no Events.",
-            how_many(WATCH_DOWN),
             ODD_FROM_ONE,
         ),
         Panel(
@@ -120,6 +101,7 @@ FLEET = Row(
             "Nodes that need attention",
             "Nodes with a problem now or in the last hour; empty otherwise. The daemon's log has details.",
             {
+                "Daemon down": f"({DOWN}) + 1",
                 "Resources not registered": f"count by (node) ({REGISTERED} == 0)",
                 "Plugins not attached": NOT_ATTACHED,
                 "State age (s)": STALE,

@@ -120,8 +120,8 @@ def _drawn(panel: Panel) -> Json:
 def _targets(panel: Panel) -> Iterable[Json]:
     table = panel.kind == "table"
     for number, (legend, asked) in enumerate(panel.queries.items()):
-        # The longest bar first; topk sorts by itself.
-        query = f"sort_desc({asked})" if panel.kind == "bargauge" and not asked.startswith("topk") else asked
+        # The longest bar first.
+        query = f"sort_desc({asked})" if panel.kind == "bargauge" else asked
         instant = panel.kind != "timeseries"
         yield {
             "refId": chr(ord("A") + number),
@@ -159,18 +159,14 @@ def _timeseries(panel: Panel, drawn: Json) -> None:
     drawn["fieldConfig"]["defaults"]["custom"] = custom
     drawn["fieldConfig"]["defaults"].setdefault("min", 0)
     drawn["options"] = {
-        "legend": {
-            "showLegend": True,
-            "displayMode": "table",
-            "placement": "bottom",
-            "calcs": ["lastNotNull", "max"],
-        },
+        "legend": {"showLegend": True, "displayMode": "list", "placement": "bottom", "calcs": []},
         "tooltip": {"mode": "multi", "sort": "desc"},
     }
 
 
 def _bargauge(panel: Panel, drawn: Json) -> None:
     del panel
+    drawn["fieldConfig"]["defaults"].setdefault("min", 0)
     drawn["options"] = {
         "reduceOptions": {"calcs": ["lastNotNull"], "fields": "", "values": False},
         "orientation": "horizontal",

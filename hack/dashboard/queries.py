@@ -85,6 +85,7 @@ FRAGMENTED = f"{ENOUGH} and {FIT} < $size and {POSSIBLE}"
 NEEDS_SEVERAL = f"{ENOUGH} unless {POSSIBLE}"
 """No NUMA node is large enough, so taking several is no split."""
 
+DOWN = f"{by_node('up')} == 0"
 REGISTERED = by_node("numaplace_registered", "resource", where=OURS)
 SERVED_ELSEWHERE = by_node("numaplace_served_by_other_plugin", "resource", where=OURS)
 CONNECTED = by_node("numaplace_vendor_connected", "resource", where=OURS)

@@ -7,12 +7,14 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from chart_tools import CHART
+from live_series import JOB
 
 TEXT = (CHART / "dashboards/numaplace.json").read_text()
 DASHBOARD: dict[str, Any] = json.loads(TEXT)
 
+ALL = {one["name"]: one["allValue"] for one in DASHBOARD["templating"]["list"] if one["type"] == "query"}
 CHOSEN = {
-    "$job": ".*",
+    "$job": ALL["job"] or JOB,
     "$gate": ".*",
     "$node": ".*",
     "$resource": ".*",

@@ -41,8 +41,18 @@ from prometheus_client.parser import text_string_to_metric_families
 
 GPU, VF = ResourceName("nvidia.com/gpu"), ResourceName("intel.com/sriov_vf")
 JOB = "monitoring/np-numaplace"
-FROM_PROMETHEUS = {"job", "node"}
+FROM_PROMETHEUS = {"job", "instance", "node"}
 """Labels that the chart's monitors give each series."""
+
+OTHER_TARGETS = {
+    f'up{{job="{JOB}",instance="dead",node="dead"}}': "0",
+    f'up{{job="{JOB}",instance="replaced",node="fine"}}': "0",
+    'up{job="node-exporter",instance="exporter",node="without-daemon"}': "0",
+    'process_resident_memory_bytes{job="apiserver",instance="api"}': "1e12",
+    f'process_resident_memory_bytes{{job="{JOB}",instance="other",node="fine"}}': "1e12",
+    f'process_cpu_seconds_total{{job="{JOB}",instance="other",node="fine"}}': "0+3000",
+}
+"""Daemons that do not respond, and other programs."""
 
 STEP_SECONDS = 30
 STEPS = 120
@@ -207,7 +217,8 @@ def lines_of(node: Node) -> list[str]:
     metrics = Metrics(version="1.2.3", clock=lambda: 1000.0)
     if node.snapshot is not None:
         metrics.set_snapshot(node.snapshot)
-    return series(metrics, node.habits, {"node": node.name, "job": JOB})
+    up = f'  up{{job="{JOB}",instance="{node.name}",node="{node.name}"}} 1x{STEPS}'
+    return [up, *series(metrics, node.habits, {"node": node.name, "instance": node.name, "job": JOB})]
 
 
 def bind(metrics: GateMetrics) -> None:
@@ -236,10 +247,11 @@ def series(metrics: Metrics | GateMetrics, habits: Sequence[Callable], target: d
 
 @cache
 def load() -> str:
-    """Return the series of all nodes and of the gate."""
+    """Return the series of all nodes, of the gate and of other targets."""
+    others = (f"  {name} {values}x{STEPS}" for name, values in OTHER_TARGETS.items())
     gate = series(new_gate(), (bind,), {"job": f"{JOB}-gate"})
     return "\n".join(
-        [f"load {STEP_SECONDS}s", *(line for node in NODES for line in lines_of(node)), *gate, ""]
+        [f"load {STEP_SECONDS}s", *(line for node in NODES for line in lines_of(node)), *gate, *others, ""]
     )
 
 
@@ -248,7 +260,7 @@ def labels_by_metric() -> dict[str, set[str]]:
     """Return each series' labels by its name, as the daemon or the gate exports them."""
     metrics = Metrics(version="1.2.3", clock=lambda: 1000.0)
     metrics.set_snapshot(NODES[0].snapshot or state(taken={}, taken_at_seconds=0))
-    known: dict[str, set[str]] = defaultdict(set)
+    known: dict[str, set[str]] = defaultdict(set, up=set())
     for habit in (work, trouble):
         habit(metrics)
         for name, labels in scraped(metrics)[0] | scraped(new_gate())[0]:

@@ -78,13 +78,7 @@ def test_promtool_finds_nothing_to_say(tmp_path: Path) -> None:
 
 def test_metrics_and_labels_are_the_daemons() -> None:
     queries = {name: alert["expr"] for name, alert in alerts().items() if "Gate" not in name}
-    wrong = {alert: unknown(answer) for alert, answer in ask(queries).items()}
-    assert {
-        alert: [one for one in found if not one.startswith(UP)] for alert, found in wrong.items() if found
-    } == {
-        "NumaplaceDown": [],
-        "NumaplaceAbsent": [],
-    }
+    assert {alert: found for alert, answer in ask(queries).items() if (found := unknown(answer))} == {}
 
 
 def test_the_series_of_the_gates_cases_are_the_gates() -> None:
@@ -161,7 +155,6 @@ def test_a_healthy_node_has_no_alert_and_a_sick_one_has_them_all(tmp_path: Path)
     lines = [re.fullmatch(r"  (\S+?\}) (\S+)", line) for line in live_series.load().splitlines()[1:]]
     series = {match[1]: match[2] for match in lines if match}
     assert len(series) == len(lines)
-    up = {f'up{{job="{live_series.JOB}",node="fine"}}': "1x200", **GATE_UP}
     blind = {"alertname": "NumaplaceNoSnapshot", "node": "blind", "severity": "warning"}
     others = alerts().keys() - {"NumaplaceDown", "NumaplaceAbsent", "NumaplaceNoSnapshot"}
     others = {name for name in others if "Gate" not in name}
@@ -179,7 +172,7 @@ def test_a_healthy_node_has_no_alert_and_a_sick_one_has_them_all(tmp_path: Path)
         node: {
             "interval": f"{live_series.STEP_SECONDS}s",
             "input_series": inputs(
-                up | {one: text for one, text in series.items() if f'node="{node}"' in one}
+                GATE_UP | {one: text for one, text in series.items() if f'node="{node}"' in one}
             ),
             "promql_expr_test": [test],
         }

@@ -76,10 +76,9 @@ def values(answers: dict[str, Answer], query: str) -> list[float]:
         ("Not registered / Not registered", 1),
         ("State missing or stale / State missing or stale", 2),
         ("Unhealthy devices / Unhealthy devices", 2),
-        ("Split now / Split now", 0.5),
         ("Split containers / split", 0.5),
         ("Fragmented for $size / Fragmented for $size", 1),
-        ("Pod watch down / Pod watch down", 1),
+        ("Pod watches / not connected", 1),
     ],
 )
 def test_the_fleet_is_counted(answers: dict[str, Answer], query: str, value: float) -> None:
@@ -98,8 +97,15 @@ def test_only_nodes_in_trouble_need_a_look(answers: dict[str, Answer]) -> None:
         title, _, column = query.partition(" / ")
         if title == "Nodes that need attention":
             found[column] = {sample["labels"]["node"] for sample in answer.samples}
+    assert found.pop("Daemon down") == {"dead"}
     assert found.pop("State never read") == {"blind"}
     assert set().union(*found.values()) == {"ill"}
+
+
+def test_memory_and_cpu_are_only_the_daemons(answers: dict[str, Answer]) -> None:
+    for legend in ("largest", "average"):
+        assert 0 < values(answers, f"Daemon memory / {legend}")[0] < 1e10
+        assert values(answers, f"Daemon CPU / {legend}")[0] < 1
 
 
 def test_what_a_request_finds_adds_up(answers: dict[str, Answer]) -> None:

@@ -36,7 +36,7 @@ def series(daemons):
 def assert_shown(tmp_path):
     def check(daemons, expected, *, size=4):
         """``expected`` has the sum of each query's series, or ``None`` if it must have none."""
-        panels = queries(CHOSEN | {"$size": str(size), "$resource": GPU})
+        panels = queries(CHOSEN | {"$job": ".*", "$size": str(size), "$resource": GPU})
         tests = [
             {
                 "expr": f"sum({panels[name]})",
@@ -71,7 +71,6 @@ def test_the_figures(assert_shown, cluster, near, empty, free, split):
         "Empty GPU nodes / empty": empty,
         "Free GPUs on nodes in use / free": free,
         "Split containers / split": split,
-        "Split now / Split now": split,
     }
     assert_shown(list(map(daemon_of, CLUSTERS[cluster])), expected)
 

@@ -7,7 +7,7 @@ import re
 from typing import Any
 
 import pytest
-from dashboards import CHOSEN, DASHBOARD, TEXT, panels
+from dashboards import ALL, CHOSEN, DASHBOARD, TEXT, panels
 from numaplace.metrics.gate import GateMetrics
 from numaplace.metrics.metrics import Metrics
 
@@ -68,12 +68,12 @@ def test_a_panel_says_what_it_is(panel: dict[str, Any]) -> None:
 def test_every_query_heeds_what_is_chosen_above() -> None:
     for panel in EVERY:
         for target in panel["targets"]:
-            selectors = re.findall(r"((?:numaplace|process)_\w+)\{([^}]*)\}", target["expr"])
+            selectors = re.findall(r"((?:numaplace|process)_\w+|\bup)\{([^}]*)\}", target["expr"])
             assert selectors
             for name, labels in selectors:
                 wanted = 'job=~"$gate"' if name.startswith("numaplace_gate_") else 'job=~"$job",node=~"$node"'
                 assert wanted in labels, target["expr"]
-            assert len(re.findall(r"(?:numaplace|process)_\w+", target["expr"])) == len(selectors)
+            assert len(re.findall(r"(?:numaplace|process)_\w+|\bup\b", target["expr"])) == len(selectors)
 
 
 def test_every_variable_is_known_and_used() -> None:
@@ -84,10 +84,13 @@ def test_every_variable_is_known_and_used() -> None:
     assert "${datasource}" in TEXT
 
 
-def test_all_nodes_are_one_short_matcher() -> None:
-    for variable in DASHBOARD["templating"]["list"]:
-        if variable["type"] == "query":
-            assert variable["allValue"] == ".*"
+def test_all_nodes_are_one_short_matcher_but_all_jobs_are_only_the_daemons() -> None:
+    assert ALL == {"job": None, "gate": ".*", "node": ".*", "resource": ".*"}
+
+
+def test_no_panel_repeats_a_query_of_another() -> None:
+    asked = [target["expr"] for panel in EVERY for target in panel["targets"]]
+    assert [query for query in asked if asked.count(query) > 1] == []
 
 
 def test_only_the_row_of_single_nodes_names_every_node() -> None:
@@ -129,9 +132,8 @@ def test_nothing_is_stacked_that_does_not_add_up() -> None:
             assert not any("{{resource}}" in one["legendFormat"] for one in panel["targets"]), panel["title"]
 
 
-def test_the_longest_bar_comes_first() -> None:
+def test_bars_start_at_0_and_the_longest_comes_first() -> None:
     for panel in EVERY:
         if panel["type"] == "bargauge":
-            assert all(re.match(r"(sort_desc|topk)\(", one["expr"]) for one in panel["targets"]), panel[
-                "title"
-            ]
+            assert panel["fieldConfig"]["defaults"]["min"] == 0, panel["title"]
+            assert all(one["expr"].startswith("sort_desc(") for one in panel["targets"]), panel["title"]
