@@ -53,13 +53,20 @@ async def test_vfs_that_another_plugin_offers_too(running):
     assert differences(report) == [report.warning("devices", TWICE, f"also has 2 devices as {OTHER}")]
 
 
-@pytest.mark.parametrize("held", [0, 1])
-async def test_vfs_that_a_later_entry_still_has(running, held):
+async def test_vfs_that_a_later_entry_still_has(running):
     facts, vfs = await served_facts(running, OVERLAPPING)
-    report = judged(facts, {VF: vfs[2:], LATER: vfs[:2]}, {LATER: vfs[:held]})
-    holders = f"pods hold {vfs[0] if held else 'none'}"
-    found = report.problem("devices", MISSING, f"2 devices of this entry only as {LATER}", holders)
-    assert differences(report) == [found]
+    report = judged(facts, {VF: vfs[2:], LATER: vfs[:2]}, {LATER: vfs[:1]})
+    assert differences(report) == [
+        report.problem("devices", MISSING, f"1 device of this entry only as {LATER}", vfs[1]),
+        report.warning("devices", MISSING, f"1 device that pods hold as {LATER}", vfs[0]),
+    ]
+
+
+@pytest.mark.parametrize("still_allocatable", [0, 1])
+async def test_a_vf_that_a_pod_holds_under_another_entry_is_no_problem(running, still_allocatable):
+    facts, vfs = await served_facts(running, OVERLAPPING)
+    report = judged(facts, {VF: vfs[1:], LATER: vfs[:still_allocatable]}, {LATER: vfs[:1]})
+    assert differences(report) == [report.warning("devices", MISSING, f"1 device that pods hold as {LATER}")]
 
 
 async def test_a_later_entry_is_not_expected_to_have_the_devices_of_the_first(running):
