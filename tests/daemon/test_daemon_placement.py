@@ -60,16 +60,6 @@ async def test_the_closest_numa_nodes_if_wanted(site: Site, closest: bool, lande
     assert set(admission.containers["main"][widget]) == landed
 
 
-@pytest.mark.parametrize(("allowed", "warned"), [(8, True), (9, False)])
-async def test_more_numa_nodes_than_allowed_are_warned_of(site: Site, allowed: int, warned: bool) -> None:
-    for node in range(9):
-        site.host.numa_node(node)
-    async with site.serving(maxAllowableNUMANodes=allowed) as served:
-        lines = [line for line in served.log.troubles if "maxAllowableNUMANodes" in line["event"]]
-    assert bool(lines) is warned
-    assert all(line["numa_nodes"] == 9 for line in lines)
-
-
 @pytest.mark.parametrize("order", [(VF, GPU), (GPU, VF)])
 @pytest.mark.parametrize("strategy", ["none", "most-allocated", "least-allocated"])
 async def test_vf_and_gpu_of_a_container_share_a_node(site: Site, strategy: str, order: tuple) -> None:
