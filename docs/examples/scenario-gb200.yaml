@@ -3,7 +3,7 @@
 # Sources: the preset GB200-NVL-NVIDIA-GB200 of https://github.com/NVIDIA/k8s-launch-kit, and for the cores
 # https://github.com/ishandhanani/srt-slurm/pull/164.
 # Made up: the DPUs' NUMA nodes, distances, memory, PCI addresses and VF counts.
-# The NUMA nodes of GPU memory are left out.
+# The 32 NUMA nodes without CPUs are left out. They matter under an aligning policy: see docs/kubelet.md.
 node:
   numaNodes:
     - {id: 0, cpus: "0-71", memory: 480Gi}
