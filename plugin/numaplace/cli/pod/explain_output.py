@@ -150,7 +150,8 @@ def _variables_text(container: ContainerResult) -> str:
 
 
 def _shared(explanation: Explanation) -> Iterator[str]:
-    if any(CPU in container.requests for container in explanation.pod.in_order):
+    pod = explanation.pod
+    if CPU in pod.pod_requests or any(CPU in container.requests for container in pod.in_order):
         yield from why_shared(explanation.cause)
 
 
@@ -192,7 +193,7 @@ def _heading(explanation: Explanation, *, colour: bool) -> str:
         settings.append("prefer-closest-numa-nodes")
     verdict = "admitted" if explanation.created.admitted else f"rejected, {explanation.created.reason}"
     title = paint(f"Pod {explanation.pod.name}: {verdict}", BOLD, colour=colour)
-    lines = [title, f"{', '.join(settings)}; {explanation.pod.qos} pod"]
+    lines = [title, f"{', '.join(settings)}; {explanation.pod.pod_level_qos or explanation.pod.qos} pod"]
     if explanation.plugin and subject != "numaplace" and (own := [*_strategy_settings(explanation.plugin)]):
         lines.append(f"numaplace applies the {', '.join(own)}")
     return "\n".join(lines)

@@ -96,6 +96,7 @@ class Pod:
     - ``declines_marker`` says that the pod has the label ``OPT_OUT`` (``core.scheduling.marker``).
     - ``qos`` is computed once from the containers' CPU and memory, because the managers read it for each
       container. It ignores pod-level resources.
+    - ``pod_level_qos`` is the class that those resources give the pod. It is known only for a manifest.
 
     These fields are known only for pods that come from the API server:
 
@@ -127,6 +128,7 @@ class Pod:
     is_replica: bool = field(default=False, compare=False)
     is_packed: bool = field(default=False, compare=False)
     batch_scheduler: str | None = field(default=None, compare=False)
+    pod_level_qos: QosClass | None = field(default=None, compare=False)
     qos: QosClass = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
@@ -185,6 +187,21 @@ def _qos_of(containers: Iterable[Container]) -> QosClass:
     if not any_amount:
         return QosClass.BEST_EFFORT
     return QosClass.GUARANTEED if guaranteed else QosClass.BURSTABLE
+
+
+def pod_level_qos(pod: Pod, limits: Amounts) -> QosClass:
+    """Return the QoS class of a pod with pod-level resources, which have these ``limits``.
+
+    Missing amounts default as in Kubernetes 1.37 (``DefaultPodLevelResources``): a request to the containers'
+    sum, and a limit too, but only if each container has one.
+    """
+    requests = replace(pod, overhead={}).effective_requests
+    defaults = {
+        name: max(amount, requests.get(name, 0))
+        for name, amount in pod.effective_limits.items()
+        if all(name in container.limits for container in pod.in_order)
+    }
+    return _qos_of([Container("", requests, {**defaults, **limits})])
 
 
 Quantities = Iterable[tuple[str, str]]

@@ -25,6 +25,7 @@ from numaplace.core.model.pod import (
     claim_refs,
     init_kind,
     our_annotations,
+    pod_level_qos,
 )
 from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 from numaplace.simulate.scenario.amounts import is_unmanaged, read_amounts
@@ -75,7 +76,7 @@ def read_spec(
     containers = tuple(_read_containers(spec, "containers", stored=stored))
     if not containers:
         spec.problem('a pod needs "containers": a list such as [{name: main, cpu: 2, memory: 4Gi}]')
-    pod_level, pod_requests = _read_pod_resources(spec, (*init, *containers))
+    pod_requests, pod_limits = _read_pod_resources(spec, (*init, *containers))
     overhead = spec.mapping("overhead")
     spec.pass_over(frozenset(spec.section.entries) if stored else POD_SPEC)
     spec.reject_unknown_keys()
@@ -86,12 +87,14 @@ def read_spec(
         name=key[1],
         containers=containers,
         init_containers=init,
-        pod_level=pod_level,
+        pod_level=bool(pod_requests or pod_limits),
         pod_requests=pod_requests,
         overhead={} if overhead is None else read_amounts(overhead, of_pod=True),
         annotations=annotations,
         claims=_read_claims(spec.section, status),
     )
+    if pod.pod_level:
+        pod = replace(pod, pod_level_qos=pod_level_qos(pod, pod_limits))
     statuses = (*items_at(status, "initContainerStatuses"), *items_at(status, "containerStatuses"))
     # The status of Kubernetes 1.32 has no allocatedResources. Without that field, the requests in the
     # container's status are used while a resize is pending.
@@ -147,22 +150,20 @@ def _read_claims(spec: Node, status: Node | None) -> tuple[ClaimRef, ...]:
     )
 
 
-def _read_pod_resources(
-    spec: Keys, containers: tuple[Container, ...]
-) -> tuple[bool, dict[ResourceName, int]]:
-    """Return whether the pod sets pod-level resources (``IsPodLevelResourcesSet``), and their requests.
+def _read_pod_resources(spec: Keys, containers: tuple[Container, ...]) -> tuple[Amounts, Amounts]:
+    """Return the pod-level requests and limits.
 
     A missing CPU or memory request defaults to the limit, but only if no container requests the resource
     (``defaultPodRequests``).
     """
     resources = spec.mapping("resources")
     if resources is None:
-        return False, {}
+        return {}, {}
     requests, limits = _read_amounts(resources)
     of_containers = {name for container in containers for name in container.requests} & {CPU, MEMORY}
     summed = of_containers - requests.keys()
     defaults = {name: amount for name, amount in limits.items() if name not in summed}
-    return bool(requests or limits), defaults | requests
+    return defaults | requests, limits
 
 
 def _check_names(keys: Keys, names: list[str]) -> None:
