@@ -213,7 +213,7 @@ def running(*pods, unit=Unit.WHOLE, **changes):
 @pytest.mark.parametrize(
     ("nodes", "advice"),
     [
-        (running([((4, 0), "1")], [((0, 1), "2")]), "use an aligning policy"),
+        (running([((4, 0), "1")], [((0, 1), "2")]), "topologyManagerPolicy: best-effort"),
         (running([((4, 0), "1")], [((0, 1), "2")], policy="best-effort"), "a restart is enough"),
         (running([((3, 0), "1")], [((0, 1), "2")]), "a restart is enough"),
         (running([((3, 0), ""), ((0, 3), ""), ((1, 1), "")]), "other containers may take the room"),

@@ -67,7 +67,6 @@ def test_only_the_kubelet_alone_has_faults(server):
     assert "A NEAR NIC" in text
     rows = 3  # pack, spread and NRI. The JSON has further settings.
     assert text.count(f" 0 of {gpus} ") >= 2 * rows
-    assert "(split)" not in text
     assert "a split alone matters little" in text
 
 

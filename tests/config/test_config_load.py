@@ -229,10 +229,8 @@ def test_weights_without_a_strategy_are_warned_about(tmp_path):
     assert warnings(tmp_path, "weights: cpu=1\nstrategy: least-allocated") == ()
 
 
-def test_more_than_eight_numa_nodes_are_accepted_with_a_warning(tmp_path):
-    assert ["maxAllowableNUMANodes" in one for one in warnings(tmp_path, "maxAllowableNUMANodes: 9")] == [
-        True
-    ]
+def test_more_than_eight_numa_nodes_are_accepted(tmp_path):
+    assert warnings(tmp_path, "maxAllowableNUMANodes: 9") == ()
 
 
 @pytest.mark.parametrize(

@@ -66,24 +66,6 @@ async def test_no_sysfs_at_all(running: Patient) -> None:
     assert "host.sysfs" in report.problem("devices", "scan-failed", "intel.com/vf").advice
 
 
-async def test_more_numa_nodes_than_allowed(running: Patient) -> None:
-    for node in range(2, 9):
-        running.host.numa_node(node, cpus=str(16 + node))
-    report = await running.examine()
-    assert (
-        "maxAllowableNUMANodes: 9"
-        in report.warning("numa", "numaplace-limit-exceeded", "9 NUMA nodes").advice
-    )
-    running.kubelet_file(topologyManagerPolicy="restricted")
-    report = await running.examine(maxAllowableNUMANodes=16)
-    found = report.problem("numa", "topology-manager-limit-exceeded", "(8)")
-    assert 'max-allowable-numa-nodes: "9"' in found.advice
-    running.kubelet_file(
-        topologyManagerPolicy="restricted", topologyManagerPolicyOptions={"max-allowable-numa-nodes": "9"}
-    )
-    assert (await running.examine(maxAllowableNUMANodes=16, strategy="none")).ok
-
-
 async def test_a_selector_that_matches_nothing(running: Patient) -> None:
     resources = [{"name": "intel.com/vf", "sriov": {"pfNames": ["ens9"]}}]
     report = await running.examine(resources=resources)

@@ -275,9 +275,9 @@ async def test_a_file_that_the_running_kubelet_does_not_have(running: Patient) -
 )
 async def test_cpus_apart_from_devices(running: Patient, changes: dict[str, Any], why: str) -> None:
     running.kubelet_file(cpuManagerPolicy="static", reservedSystemCPUs="0")
-    report = await running.examine(**changes)
+    report = await running.examine(strategy="most-allocated", **changes)
     found = report.warning("kubelet-config", "cpus-not-aligned", why)
-    assert "single-numa-node" in found.advice
+    assert "best-effort" in found.advice
     assert "followCPUs" in found.advice
 
 

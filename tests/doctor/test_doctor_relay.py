@@ -90,7 +90,7 @@ async def test_a_plugin_that_still_registers_with_the_kubelet(running: Patient) 
         ("kubelet-too-old", "nvidiaGPU-17.sock", "upgrade the kubelet"),
         ("kubelet-too-old", "nvidia.com_gpu.sock", "upgrade the kubelet"),
         ("kubelet-too-old", "nvidia.com_gpu", "upgrade the kubelet"),
-        ("socket-unknown", "", "needs kubelet 1.37"),
+        ("socket-unknown", "", "upgrade the kubelet to 1.37"),
         ("newer-plugin", "nvidia-gpu.sock", "stop the older plugin"),
         ("crash-loop", "nvidia-gpu.sock", "previous log"),
         ("a-later-code", "", "relay.exclude"),

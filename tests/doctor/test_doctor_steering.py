@@ -112,9 +112,9 @@ async def test_well_or_with_nothing_to_do(running, keys, changes, code, value):
             {},
             "policy-unknown",
             "PodLevelResourceManagers",
-            "decides inside",
+            "strategy: none",
         ),
-        ({"topologyManagerPolicyOptions": {"new": "true"}}, {}, "policy-unknown", "'new'", "decides inside"),
+        ({"topologyManagerPolicyOptions": {"new": "true"}}, {}, "policy-unknown", "'new'", "strategy: none"),
     ],
 )
 async def test_what_keeps_it_off(running, keys, changes, code, value, advice):
@@ -172,7 +172,7 @@ def test_a_daemon_that_does_not_know_the_policy_gets_the_later_steps_too() -> No
 async def test_declared_requests_are_not_asked_for_again(running: Patient) -> None:
     config = (await steered(running, steering={**TWO_SIZES, "mode": "always"})).config
     page = response(policy="single-numa-node", refusals=(("other-requests-may-come", "because"),))
-    (finding,) = reported(page, config)
+    (finding,) = reported(page, config, numa_nodes=2)
     assert finding.advice.startswith("set `steering: {trustRequests: true}`")
 
 
@@ -207,7 +207,7 @@ def response(mode="auto", policy="restricted", version=None, refusals=(), **fiel
 
 
 def one(**fields: Any) -> Finding:
-    (finding,) = reported(response(**fields), Config())
+    (finding,) = reported(response(**fields), Config(), numa_nodes=2)
     return finding
 
 

@@ -210,3 +210,16 @@ def test_the_files_own_goal_keeps_its_strategies_for_single_resources(tmp_path):
     }
     (tmp_path / "own.yaml").write_text(json.dumps(document))
     assert compared(tmp_path / "own.yaml", "--runs", "1")["gate most-allocated"]["b"] == {(1,): 1}
+
+
+def test_a_pod_that_needs_two_numa_nodes_is_not_called_split(tmp_path):
+    node = {
+        "numaNodes": [{"id": n, "cpus": str(n), "memory": "8Gi"} for n in (0, 1)],
+        "devices": [{"resource": "nvidia.com/gpu", "numa": n, "count": 4} for n in (0, 1)],
+    }
+    train = {"name": "train", "containers": [{"name": "main", "nvidia.com/gpu": 8}]}
+    file, out = tmp_path / "scenario.json", io.StringIO()
+    file.write_text(json.dumps({"node": node, "steps": [{"create": train}]}))
+    assert main(["simulate", str(file), "--compare", "--runs", "1"], Console(out=out, env={})) == 0
+    [row] = re.findall(r"^train +8 gpu(.*)", out.getvalue(), re.MULTILINE)
+    assert set(row.split()) == {"0-1"}

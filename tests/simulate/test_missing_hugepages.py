@@ -42,7 +42,7 @@ def test_nri_pins_memory_itself(tmp_path):
 
 def test_a_memory_manager_is_not_advised_where_nothing_aligns_with_it(tmp_path):
     [note] = notes(result(tmp_path, scenario(UNMARKED, placement=SPREAD, pages=(8, 0), kubelet={})))
-    assert note.endswith("restart the kubelet")
+    assert note.endswith("restart the kubelet (docs/kubelet.md)")
 
 
 def test_each_size_is_judged_alone(tmp_path):

@@ -8,14 +8,15 @@ from random import Random
 
 import pytest
 from effort import in_chunks
-from numaplace.cli.pod.explain_output import as_document
+from numaplace.cli.pod.explain_output import as_document, as_text
 from numaplace.core.explain.cause import Cause
 from numaplace.core.explain.cause_text import summary
-from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.explain import explain
 
 GPU, HUGE = "x.io/gpu", "hugepages-1Gi"
+POD_SCOPE_ADVICE = "topologyManagerScope: pod"
+SIZE_CHECK = "check that each pod fits one NUMA node"
 
 
 def scenario(*pods, policy="single-numa-node", nodes=2, gpus=2, smt=False, memory=False, **kubelet):
@@ -201,7 +202,7 @@ def test_an_init_container_that_ties_a_container_to_a_numa_node_is_named(pods, t
     assert text in cause.prediction.cause
     assert text in summary(cause)
     assert POD_SCOPE_ADVICE not in summary(cause)
-    assert POD_SCOPE_ADVICE in said(scenario(*pods))
+    assert all(words in said(scenario(*pods)) for words in (SIZE_CHECK, POD_SCOPE_ADVICE))
     assert explained(scenario(*pods, topologyManagerScope="pod")).created.admitted
 
 
@@ -231,10 +232,43 @@ def test_the_scope_pod_is_not_advised_for_a_pod_that_is_larger_than_a_numa_node(
     assert POD_SCOPE_ADVICE not in text
 
 
+@pytest.mark.parametrize("policy", ["restricted", "best-effort", "single-numa-node"])
+@pytest.mark.parametrize("is_sidecar", [False, True])
+def test_the_scope_pod_is_advised_for_a_small_container_before_a_large_one(policy, is_sidecar):
+    large = {"cpu": 12, "memory": "12Gi", GPU: 4}
+    worker = after_init({"cpu": 1, **SIDECAR}, main=large) if is_sidecar else pod("p", {}, large)
+    text = said(scenario(worker, policy=policy, memory=True))
+    whole = explained(scenario(worker, policy=policy, memory=True, topologyManagerScope="pod"))
+    assert (POD_SCOPE_ADVICE in text) == whole.created.admitted == (policy != "single-numa-node")
+    assert SIZE_CHECK not in text
+
+
 def test_an_init_container_that_enlarges_the_whole_pod_is_named():
     document = scenario(after_init({"cpu": 1}, {"cpu": 10}, main={"cpu": 4}), topologyManagerScope="pod")
     assert "It would be admitted without init container init1." in summary(explained(document).cause)
     assert POD_SCOPE_ADVICE not in said(document)
+
+
+WHOLE, HALF = {"cpu": 4, "memory": "2Gi"}, {"cpu": 2, "memory": "1Gi"}
+
+
+@pytest.mark.parametrize(
+    ("of_pod", "of_container", "qos"),
+    [
+        ({"limits": WHOLE}, {}, "Guaranteed"),
+        ({"limits": WHOLE}, WHOLE, "Guaranteed"),
+        ({"limits": WHOLE}, HALF, "Burstable"),
+        ({"limits": {"cpu": 4}}, {}, "Burstable"),
+        ({"requests": HALF, "limits": WHOLE}, {}, "Burstable"),
+        ({"requests": WHOLE}, {}, "Burstable"),
+        ({"requests": WHOLE}, HALF, "Guaranteed"),
+    ],
+)
+def test_pod_level_resources_set_the_class_and_prevent_exclusive_cpus(of_pod, of_container, qos):
+    created = {"name": "p", "resources": of_pod, "containers": [{"name": "main", **of_container}]}
+    text = as_text(explained(scenario(created)))
+    assert f"; {qos} pod" in text
+    assert "No exclusive CPUs for container main: the pod has pod-level resources" in text
 
 
 def generated(chance, name):

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
 from telco_scenarios import ALIGNING, container, homes, printed, result, scenario
 
 SPREAD = {"goal": "spread"}
 TWO = [container("l1", 4, 1), container("mac", 2)]
 SIDECAR = {"initContainers": [container("proxy", 4, 2) | {"restartPolicy": "Always"}], "containers": TWO[:1]}
-ADVICE = POD_SCOPE_ADVICE.partition(" (docs")[0]
 MODES = [(), ("--runs=2",), ("--compare", "--runs=1")]
 
 
@@ -23,7 +21,8 @@ def test_the_note_is_printed_and_in_the_document(tmp_path, policy, options):
     played = scenario([TWO, SIDECAR], placement=SPREAD, kubelet=ALIGNING | {"topologyManagerPolicy": policy})
     [note] = naming("topologyManagerScope", result(tmp_path, played, *options)["notes"])
     assert "2 pods on different NUMA nodes, against 0 without numaplace" in note
-    assert ADVICE in note
+    assert "drain the node, and then set" in note
+    assert ("each pod fits one NUMA node" in note) == (policy == "single-numa-node")
     assert f"note: {note}" in printed(tmp_path, played, *options)[1].splitlines()
 
 

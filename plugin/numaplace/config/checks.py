@@ -38,7 +38,6 @@ A *source* is the key of a ``resources`` entry that says where the entry's devic
 """
 SOURCES = (*HOST_SOURCES, "relay")
 NO_RESOURCES = "resources: none are configured, so no devices are served"
-_USUAL_NUMA_NODES = 8
 MOST_BYTES = 1 << 26
 """The size limit for a file that the configuration refers to."""
 
@@ -171,11 +170,6 @@ def warnings_of(config: Config, top: Section, *, written: bool) -> Iterator[str]
         if name not in (CPU, MEMORY) and not name.startswith(HUGEPAGES_PREFIX) and not {".", "/"} & set(name):
             expected = "cpu, memory, hugepages-<size>, or a full resource name such as nvidia.com/gpu"
             yield f'{where(top, "weights")}: weights: "{name}" has no effect: expected {expected}'
-    if config.max_allowable_numa_nodes > _USUAL_NUMA_NODES:
-        yield (
-            f"{where(top, 'maxAllowableNUMANodes')}: maxAllowableNUMANodes: more than {_USUAL_NUMA_NODES} "
-            "NUMA nodes make decisions slower: the number of node sets doubles with each"
-        )
     for_containers = replace(config.placement, pod_overrides=()) != PlacementConfig()
     if for_containers and config.nri.mode is not NriMode.EXCLUSIVE:
         yield f"{where(top, 'placement')}: placement: has no effect without nri.mode: exclusive"

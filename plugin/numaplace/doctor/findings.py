@@ -23,7 +23,7 @@ class Finding:
     ``code`` identifies the condition within its check, for example ``socket-missing``. The same code can
     occur with different levels. Codes are stable across releases. ``detail`` is the evidence, and ``advice``
     is the remedy, if one is needed. ``sets_kubelet`` is true if the advice changes a kubelet setting;
-    ``examine`` then adds how to do that on this node's distribution.
+    ``examine`` then links the steps, and adds how to edit a setting on this node's distribution.
     """
 
     level: Level

@@ -7,6 +7,8 @@ kubelet.
 from __future__ import annotations
 
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_DIRECTORY
+from numaplace.config.schema import NriMode
+from numaplace.core.explain.remedies import aligning_remedy
 from numaplace.core.model.known_plugin import KnownPlugin
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.vendors import plugin_at
@@ -15,7 +17,6 @@ from numaplace.doctor.facts import Facts
 
 EXAMPLE_POLICY = "numaplace-redirect-vendor-plugins"
 """The policy of docs/examples/redirect-vendor-plugins.yaml, which redirects the plugins on labelled nodes."""
-WITHOUT_REDIRECTION = "let the kubelet align these devices with topologyManagerPolicy: best-effort"
 
 _MOUNT = "/var/lib/kubelet/device-plugins"
 _VOLUME = "in its DaemonSet, give the volume that is mounted at " + _MOUNT + " the hostPath {directory}"
@@ -37,6 +38,13 @@ def how_to_exclude(facts: Facts, resource: ResourceName) -> str:
     return "add it to relay.exclude"
 
 
+def without_redirection(facts: Facts) -> str:
+    """Return the last resort for a plugin that numaplace can neither attach to nor redirect."""
+    pins = facts.config.nri.mode is NriMode.EXCLUSIVE
+    price = ", at the price of nri.mode exclusive" if pins else ""
+    return f"to let the kubelet align these devices{price}, {aligning_remedy(facts.topology)}"
+
+
 def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
     """Return the smallest change that makes the plugin register with numaplace.
 
@@ -47,7 +55,7 @@ def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:
     if plugin is None:
         return _on_all_nodes(_VOLUME, facts)
     if plugin.redirection is None:
-        return f"the chart cannot redirect this plugin: {WITHOUT_REDIRECTION}"
+        return f"the chart cannot redirect this plugin: {without_redirection(facts)}"
     objects, restart = facts.cluster_objects, restart_command(facts, plugin)
     by_hand = _on_all_nodes(plugin.redirection.by_hand, facts)
     if objects is None or Listing.MUTATING in objects.unread:

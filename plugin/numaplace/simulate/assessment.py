@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from itertools import count
 
 from numaplace.adapters.host.places import Place
+from numaplace.adapters.kubelet.config.model import MOST_NUMA_NODES
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.api.state import Plugins, State
 from numaplace.config.accept import accepted
@@ -32,7 +33,7 @@ from numaplace.core.state.claims import CPU_DRIVER
 from numaplace.core.state.measures import Measures, combined
 from numaplace.core.state.unlocated import without_numa_node
 from numaplace.core.state.view import NodeView
-from numaplace.core.topology_manager.options import PolicyName
+from numaplace.core.topology_manager.options import DEFAULT_MAX_ALLOWABLE_NUMA_NODES, PolicyName
 from numaplace.simulate.live.facts import KubeletFacts, LiveNode
 from numaplace.simulate.live.write import scenario_of
 from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario
@@ -55,6 +56,8 @@ class NodeKind:
     - ``unlocated_gpus`` is true if there are GPUs without topology.
     - ``claimed_gpus`` is true if a DRA driver has GPUs.
     - ``cpu_driver`` is true if a DRA driver assigns the CPUs.
+    - ``too_large_to_steer`` and ``too_large_to_pin`` are true if there are too many NUMA nodes for steering,
+      or for ``nri.mode: exclusive``.
 
     ``unattachable`` are the resources whose plugins numaplace may be unable to attach to under this kubelet
     (``core.attaching``). ``foreign`` are the resources whose devices numaplace would not choose if it were
@@ -70,6 +73,8 @@ class NodeKind:
     one_numa_node: bool
     claimed_gpus: bool
     cpu_driver: bool
+    too_large_to_steer: bool = False
+    too_large_to_pin: bool = False
     foreign: tuple[ResourceName, ...] = ()
 
     @classmethod
@@ -100,6 +105,9 @@ class NodeKind:
             one_numa_node=one_numa_node,
             claimed_gpus=any(kind_of(name, kinds) is DeviceKind.GPU for name in state.claimed),
             cpu_driver=CPU_DRIVER in state.claimed,
+            too_large_to_steer=len(view.topology.nodes) > MOST_NUMA_NODES,
+            too_large_to_pin=not view.nri
+            and len(view.topology.nodes_with_cpus) > DEFAULT_MAX_ALLOWABLE_NUMA_NODES,
         )
         chosen = {*state.served, *(plugins.vendors.keys() & attachable), *kind.redirected(state)}
         return replace(kind, foreign=tuple(name for name in resources if name not in chosen))
@@ -137,8 +145,8 @@ class NodeKind:
         nodes must also be known. Otherwise numaplace could pin a container to CPUs that are far from its
         GPUs.
         """
-        has_cpu_manager = self.static_cpus or self.cpu_driver
-        return self.policy == PolicyName.NONE and not has_cpu_manager and not self.unlocated_gpus
+        obstacles = (self.static_cpus, self.cpu_driver, self.unlocated_gpus, self.too_large_to_pin)
+        return self.policy == PolicyName.NONE and not any(obstacles)
 
     @property
     def goal_enforcement(self) -> Enforcement | None:
@@ -258,6 +266,7 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
     )
     scenario = scenario_of(live).parsed()
     options = view.cpu_policy.options.names if kind.static_cpus and view.cpu_policy else ()
+    limit = max(scenario.placement.max_numa_nodes, len(view.topology.nodes_with_cpus))
     running = (
         replace(one, pod=replace(one.pod, declines_marker=one.pod.key in node.opted_out))
         for one in scenario.running
@@ -266,6 +275,8 @@ def _scenario(node: ObservedNode, kind: NodeKind) -> Scenario:
         scenario,
         machine=_as_classified(scenario.machine, node),
         kubelet=replace(scenario.kubelet, cpu_options=dict.fromkeys(options, "true")),
+        # A daemon that pins on more than 8 NUMA nodes has a raised maxAllowableNUMANodes.
+        placement=replace(scenario.placement, max_numa_nodes=limit),
         # /state lacks the daemon's steering.kubeletVersions, so assume that steering is allowed on this
         # kubelet.
         kubelet_versions=(version,),

@@ -56,6 +56,8 @@ RECOMMENDED = {
     "otherProducerWroteMinutesAgo": None,
     "runtimeHasNri": True,
     "numaNodes": 2,
+    # Whether each NUMA node after the second has a CPU.
+    "allHaveCpus": False,
     # How often the gate, which runs as infra/gate, asks whether a pod would fit.
     "gateChecks": 0,
     # The limits of each pod, by name. The key ``init`` has those of an init container, and ``others`` lists
@@ -293,6 +295,17 @@ class DescribedNode(VendorServer):
             await self._let_steering_decide()
         return admission.admitted
 
+    async def admitted_after_drain(self, pods):
+        """Return the names of those ``pods`` that the kubelet admits, each alone on the node."""
+        described, admitted = self._description, set()
+        for name in {*described["pods"], *described["laterPods"]} - {*described["deleted"]}:
+            await self.kubelet.remove(("default", name))
+        for name, limits in pods.items():
+            if (await self.kubelet.admit(_pod(name, limits))).admitted:
+                admitted.add(name)
+                await self.kubelet.remove(("default", name))
+        return admitted
+
     async def open_turn(self, name, limits):
         """Announce a pod that does not reach the kubelet yet, and wait for its topology to arrive there."""
         response = await self._announce(manifest(_pod(name, limits)))
@@ -385,7 +398,7 @@ async def described_node(root, *patches):
     site = build_site(directory, machine=machine, root_ports=True)
     site.poll_seconds, site.pods_api = 0.1, True
     for numa in range(2, description["numaNodes"]):
-        site.host.numa_node(numa)
+        site.host.numa_node(numa, cpus=str(14 + numa) if description["allHaveCpus"] else "")
     api = FakeApiServer()
     with api.serving():
         async with site.kubelet, relay_site(site) as relay:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import combinations, islice
 
 from numaplace.api.state import State
-from numaplace.core.explain.remedies import ALIGNING_REMEDY, CLAIM_REMEDY, NRI_FOR_CLAIMS
+from numaplace.core.explain.remedies import CLAIM_REMEDY, NRI_FOR_CLAIMS, aligning_remedy
 from numaplace.core.explain.room import Room, find_room
 from numaplace.core.model.mask import mask_of, width
 from numaplace.core.model.names import CPU, Amounts, PodKey, ResourceName
@@ -57,9 +57,10 @@ def advise(state: State, view: NodeView, *, request: Amounts, but: Collection[Po
         counted = {name: n for name, n in request.items() if after.usage(name, room.mask).allocatable}
         may_stray = [name for name in devices if after.usage(name, elsewhere).free]
         if sum(counted.values()) > 1:  # A single device is aligned wherever it is.
-            doubts += _policy_doubts(state, counted, may_stray=may_stray)
+            remedy = aligning_remedy(view.topology)
+            doubts += _policy_doubts(state, counted, may_stray=may_stray, remedy=remedy)
             doubts += (
-                f"the vendor's plugin may choose {name} on another NUMA node; use an aligning policy"
+                f"the vendor's plugin may choose {name} on another NUMA node; {remedy}"
                 for name in may_stray
                 if name in state.vendor_chooses and not state.strict
                 if _vendor_may_split(view, after, resource=name, counted=counted, mask=room.mask)
@@ -123,11 +124,13 @@ def claim_doubts(state: State, request: Amounts) -> Iterator[str]:
         yield doubt
 
 
-def _policy_doubts(state: State, counted: Amounts, *, may_stray: Collection[ResourceName]) -> Iterator[str]:
+def _policy_doubts(
+    state: State, counted: Amounts, *, may_stray: Collection[ResourceName], remedy: str
+) -> Iterator[str]:
     """Yield the doubts on a node whose kubelet is not known to align resources.
 
     ``counted`` has the requested resources that have NUMA nodes. ``may_stray`` are the requested resources
-    that have free devices outside the room.
+    that have free devices outside the room. ``remedy`` says how to make the kubelet align them.
     """
     # Daemons of the earliest versions do not report ``served``. They name only their configured resources, as
     # the keys of ``strategies``.
@@ -143,4 +146,4 @@ def _policy_doubts(state: State, counted: Amounts, *, may_stray: Collection[Reso
         yield "the policy is unknown, and may not align CPUs and memory; run kubectl numaplace doctor"
     elif may_stray and (CPU not in counted or state.follows_cpus is False):
         pinned = "CPUs" if CPU in counted else "memory"
-        yield f"the policy is none, and devices do not follow the {pinned}; {ALIGNING_REMEDY}"
+        yield f"the policy is none, and devices do not follow the {pinned}; {remedy}"

@@ -29,11 +29,13 @@ from numaplace.core.model.located import Kinds
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse, ids_by_resource
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.vendors import title_at
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.usage import NO_USAGE, Usage
+from numaplace.util.manual import with_installed_paths
 
 NOWHERE = "none"
 _NAME_WIDTH = 26
@@ -219,9 +221,9 @@ def nri_section(nri: NriStatus, *, colour: bool = False) -> str:
 
 def reserved_text(cpus: Iterable[int]) -> str:
     """Return a warning that containers hold reserved CPUs (kubernetes/kubernetes#140495)."""
-    return (
+    return with_installed_paths(
         f"The kubelet assigned CPUs that are reserved for the system: {ranges(cpus)}. It will reject its "
-        "own state at its next start: reserve whole cores."
+        f"own state at its next start: drain the node, and reserve whole cores ({KUBELET_STEPS})."
     )
 
 

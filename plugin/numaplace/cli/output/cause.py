@@ -10,6 +10,7 @@ from numaplace.core.explain.cause_text import why_rejected, would_help
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.prediction.rejection import Need
+from numaplace.util.manual import with_installed_paths
 
 MOST_ADVISED_NODES = 20
 """The maximum number of nodes for which a command gives advice about a rejected pod.
@@ -20,7 +21,7 @@ because the command runs in a daemon's container, and shares the daemon's CPU an
 
 
 def cause_lines(cause: Cause) -> list[str]:
-    return [*why_rejected(cause), *would_help(cause)]
+    return [*why_rejected(cause), *map(with_installed_paths, would_help(cause))]
 
 
 def cause_document(cause: Cause) -> dict[str, Any]:

@@ -12,10 +12,9 @@ from typing import Any
 from numaplace.cli.output.measures import LEGEND, measures_document, measures_table
 from numaplace.cli.output.table import BOLD, NOTHING, YELLOW, amount, filled, paint, render_table
 from numaplace.cli.simulation.outcome import percent
-from numaplace.core.model.located import kinds_of
 from numaplace.core.model.names import CPU, MARKER
-from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container
+from numaplace.core.model.prices import MARKER_PRICE
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import counted
 from numaplace.core.state.measures import Measures
@@ -53,7 +52,7 @@ def comparison_tables(
             f"{measures_table(rows, colour=colour)}",
             LEGEND,
             filled(baseline_text(scenario.machine.located)),
-            with_installed_paths(MARKED) if gated else "",
+            f"{with_installed_paths(MARKED)}\n{filled(MARKER_PRICE)}." if gated else "",
             *(_not_steered(one) for one in shown if one.not_steered),
         ]
     else:
@@ -73,20 +72,15 @@ def _not_steered(compared: Compared) -> str:
 def _pods_table(scenario: Scenario, found: Sequence[Compared], *, colour: bool) -> str:
     headings = ("POD", "REQUEST", *(one.setting.title.replace(", ", ",\n") for one in found))
     columns = [{(one.step, one.container): one for one in compared.spreads} for compared in found]
-    kinds = kinds_of(scenario.machine.located)
     rows = []
     for number, step in enumerate(scenario.steps):
         if not isinstance(step, Create):
             continue
-        # A pod's NICs are placed beside its GPUs, even if the GPUs are on several NUMA nodes. So a pod with
-        # both GPUs and NICs may use several NUMA nodes on purpose, and this table never marks it as split.
-        requested = {kinds.get(name) for one in step.pod.in_order for name in one.limits if one.limits[name]}
-        paired = requested >= {DeviceKind.GPU, DeviceKind.NIC}
         several = len(step.pod.in_order) > 1
         for container in step.pod.in_order:
             name = f"{step.pod.name}/{container.name}" if several else step.pod.name
             cells = (
-                _cell(column[number, container.name], compared.runs, paired=paired, colour=colour)
+                _cell(column[number, container.name], compared.runs, colour=colour)
                 for column, compared in zip(columns, found, strict=True)
             )
             rows.append((name, _request(container), *cells))
@@ -109,14 +103,14 @@ def _request(container: Container) -> str:
     return " + ".join(texts) or NOTHING
 
 
-def _cell(spread: Spread, runs: int, *, paired: bool, colour: bool) -> str:
+def _cell(spread: Spread, runs: int, *, colour: bool) -> str:
     """Return a container's outcomes, beginning with the most frequent.
 
     If there are several outcomes, each is shown with its percentage of the runs.
     """
     outcomes: dict[str, int] = {}
     for nodes, count in spread.nodes.items():
-        outcomes[_nodes(nodes, paired=paired, colour=colour)] = count
+        outcomes[ranges(nodes) or NOTHING] = count
     if spread.admitted < runs:
         outcomes[paint(REFUSED, YELLOW, colour=colour)] = runs - spread.admitted
     ranked = sorted(outcomes.items(), key=lambda item: (-item[1], item[0]))
@@ -126,12 +120,6 @@ def _cell(spread: Spread, runs: int, *, paired: bool, colour: bool) -> str:
     if len(ranked) > MOST_OUTCOMES:
         lines.append(f"{len(ranked) - MOST_OUTCOMES} others")
     return "\n".join(lines)
-
-
-def _nodes(nodes: tuple[int, ...], *, paired: bool, colour: bool) -> str:
-    if len(nodes) > 1 and not paired:
-        return paint(f"{ranges(nodes)} (split)", YELLOW, colour=colour)
-    return ranges(nodes) or NOTHING
 
 
 def _summary(found: Sequence[Compared], *, colour: bool) -> str:

@@ -91,7 +91,10 @@ def gain_sentences(
         yield with_installed_paths(BETWEEN_NODES)
     more = round(placed.measures.unpinned - pinned.measures.unpinned)
     if more and not (pinned.problems or pinned.measures.rejected):
-        yield f"On request, {counted(more, 'container')} can also get exclusive CPUs (nri.mode: exclusive)."
+        yield with_installed_paths(
+            f"On request, {counted(more, 'container')} can also get exclusive CPUs (nri.mode: exclusive). "
+            "For its price, see docs/nri.md#limits."
+        )
 
 
 def machine_notes(machine: Machine, found: Sequence[Compared]) -> Iterator[str]:

@@ -150,6 +150,7 @@ class Cause:
 
     ``too_large`` is true if no eviction can help. A resource is in ``exceeded`` if all pods together request
     more of it than the node has. ``absent`` lists the exceeded resources that the node does not have at all.
+    With ``nri``, the policies are values of numaplace's ``placement.policy``, and not the kubelet's.
     """
 
     pod: Pod
@@ -167,6 +168,7 @@ class Cause:
     exceeded: tuple[ResourceName, ...] = ()
     absent: tuple[ResourceName, ...] = ()
     node_policy: PolicyName | None = None
+    nri: bool = False
 
     @property
     def admitted(self) -> bool:
@@ -186,7 +188,7 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
     ``proceed`` returns false, the search ends with the changes that are verified so far.
     """
     node = known.model
-    cause = Cause(pod, shared=dict(_shared(node, pod)), node_policy=node.policy)
+    cause = Cause(pod, shared=dict(_shared(node, pod)), node_policy=node.policy, nri=known.view.nri)
     if node.policy is None or node.cpu is None or node.memory is None:
         return replace(cause, unknown=node.problem or "the kubelet's configuration is not known")
     if len(pod.in_order) > MAX_CONTAINERS:
@@ -211,7 +213,8 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
     # If ``rejection.reuse`` is set, it already names the init containers that cause the rejection.
     without_init = () if rejection.reuse else search.without_init(state, rejection)
     pod_scope = (
-        bool(rejection.reuse or without_init)
+        len(pod.in_order) > 1
+        and node.scope is Scope.CONTAINER
         and not (known.view.nri or cause.exceeded)
         and search.admits(state, pod, replace(node, scope=Scope.POD))
     )

@@ -11,8 +11,9 @@ from collections.abc import Collection, Iterator, Sequence
 from numaplace.core.explain.cause import Cause, MemoryTie
 from numaplace.core.model.mask import width
 from numaplace.core.model.names import CPU, MEMORY, PodKey
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.model.quantity import quantity_text
-from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
+from numaplace.core.model.scope_advice import pod_scope_advice
 from numaplace.core.prediction.rejection import Rejection, clause, free_text, init_containers_text, numa_text
 from numaplace.core.topology_manager.options import PolicyName
 
@@ -54,10 +55,14 @@ def caveats(cause: Cause) -> Iterator[str]:
 def would_help(cause: Cause) -> Iterator[str]:
     """Yield a sentence for each change that gets the pod admitted. Pods of any namespace may be named."""
     yield from _changes(cause, private=False)
-    if cause.policy is not None:
-        yield f"It would be admitted under the policy {cause.policy}."
     if cause.pod_scope:
-        yield f"It would be admitted under the scope pod: {POD_SCOPE_ADVICE}."
+        advice = pod_scope_advice(single_numa_node=cause.node_policy is PolicyName.SINGLE_NUMA_NODE)
+        yield f"It would be admitted under the scope pod: {advice}."
+    if cause.policy is not None:
+        yield (
+            f"It would be admitted under the policy {cause.policy}, which lets pods start split "
+            f"({'placement.policy' if cause.nri else KUBELET_STEPS})."
+        )
 
 
 def why_shared(cause: Cause) -> Iterator[str]:

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 
 from numaplace.core.explain.cause import Cause, KnownNode, explain_pod
 from numaplace.core.explain.evictions import evictions
-from numaplace.core.explain.remedies import ALIGNING_REMEDY
+from numaplace.core.explain.remedies import aligning_remedy
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.memory.static import StaticMemoryPolicy
 from numaplace.core.model.located import LocatedResources, packable_gpus
@@ -46,8 +46,6 @@ from numaplace.core.topology_manager.options import PolicyName
 NO_LIMIT = 1 << 60
 MAX_TRIES = 4
 """The maximum number of eviction proposals that are checked. Proposals with fewer pods come first."""
-
-_UNALIGNED = f"its policy (none) takes CPUs or memory from other NUMA nodes; {ALIGNING_REMEDY}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,13 +171,16 @@ def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but
     judge = _Judge(model, wanted, node.located)
     if_aligning = _room(node, judge, now, but=but)
     policy_helps = if_aligning.mask and any(map(is_compute, wanted.total))
-    alternative = f"there is room now, but {_UNALIGNED}" if policy_helps and not if_aligning.leaving else ""
+    unaligned = (
+        f"its policy (none) takes CPUs or memory from other NUMA nodes; {aligning_remedy(now.topology)}"
+    )
+    alternative = f"there is room now, but {unaligned}" if policy_helps and not if_aligning.leaving else ""
     for leaving in filter(
         None, (*evictions(now, judge.total, spread=False)[:MAX_TRIES], if_aligning.leaving)
     ):
         if mask := landing(node.without({*but, *leaving})):
             return Room(mask, leaving, alternative=alternative)
-    return Room(0, problem=_UNALIGNED if policy_helps else _no_eviction(node, wanted.total))
+    return Room(0, problem=unaligned if policy_helps else _no_eviction(node, wanted.total))
 
 
 class _UnknownError(Exception):

@@ -17,6 +17,7 @@ from itertools import combinations
 from numaplace.core.explain.remedies import CLAIM_REMEDY
 from numaplace.core.model.mask import mask_of, union_of, width
 from numaplace.core.model.names import CPU, ResourceName, is_memory
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.model.text import listed
 from numaplace.core.placement.text import numa_text
 from numaplace.core.state.misaligned import Misaligned, amounts_with_topology
@@ -63,7 +64,8 @@ def split_text(
     if split.mask & ~beside and CPU not in ours:
         return (
             f"{cause} the kubelet took CPUs or memory from other NUMA nodes than the devices'. "
-            "Remedy: use a stricter Topology Manager policy, and recreate the pod"
+            "Remedy: use a stricter Topology Manager policy, and recreate the pod. That needs a drain, can "
+            f"reject other pods, and can stop a kubelet with more than 8 NUMA nodes ({KUBELET_STEPS})"
         )
     return (
         f"{cause} it was not chosen, for the reasons that follow. "

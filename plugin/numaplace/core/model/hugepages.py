@@ -11,18 +11,24 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from numaplace.core.model.mask import MAX_ENUMERATED_NODES
 from numaplace.core.model.names import HUGEPAGES_PREFIX, Amounts, ResourceName
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.model.text import numbers
 from numaplace.core.model.topology import NumaTopology
 
 
 @dataclass(frozen=True, slots=True)
 class MissingHugepages:
-    """The NUMA nodes ``lacking`` have no pages of the size ``resource``, unlike those in ``having``."""
+    """The NUMA nodes ``lacking`` have no pages of the size ``resource``, unlike those in ``having``.
+
+    ``numa_nodes`` counts all NUMA nodes of the machine. With too many, the kubelet's memory manager hangs.
+    """
 
     resource: ResourceName
     lacking: tuple[int, ...]
     having: tuple[int, ...]
+    numa_nodes: int
 
     @property
     def summary(self) -> str:
@@ -41,11 +47,15 @@ class MissingHugepages:
         Pinning the memory helps only if CPUs and devices are then aligned with that memory. So it is
         suggested only if the kubelet aligns them, or if numaplace does so in ``nri.mode: exclusive``.
         """
-        add = f"allocate {self.resource} on NUMA {numbers(self.lacking)} too, and restart the kubelet"
-        if kubelet_aligns:
+        add = (
+            f"drain the node, allocate {self.resource} on NUMA {numbers(self.lacking)} too, and restart the "
+            f"kubelet ({KUBELET_STEPS})"
+        )
+        if kubelet_aligns and self.numa_nodes <= MAX_ENUMERATED_NODES:
             return (
                 f"{add}. Or, for Guaranteed pods, drain the node, set memoryManagerPolicy: Static with "
-                "reservedMemory, and delete the kubelet's memory_manager_state"
+                "reservedMemory, and delete the kubelet's memory_manager_state; such pods can then be "
+                f"rejected although another NUMA node has free memory ({KUBELET_STEPS})"
             )
         return f"{add}. Or, for Guaranteed pods, set nri.memory: true" if nri_exclusive else add
 
@@ -63,4 +73,5 @@ def missing_hugepages(topology: NumaTopology, memory: Mapping[int, Amounts]) -> 
     for size in sorted(sizes):
         having = tuple(node for node in nodes if memory[node].get(size))
         if 0 < len(having) < len(nodes):
-            yield MissingHugepages(size, tuple(node for node in nodes if node not in having), having)
+            lacking = tuple(node for node in nodes if node not in having)
+            yield MissingHugepages(size, lacking, having, len(topology.nodes))

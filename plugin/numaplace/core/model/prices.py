@@ -1,12 +1,8 @@
-"""The prices of remedies that can harm pods, as clauses for the commands and Events that advise them.
+"""The prices of remedies that can harm pods, for the commands and Events that advise them.
 
 A remedy that changes a pod's resources or a kubelet's policy names its price, or links the exact steps. If
 there is a harmless choice, that comes first.
 """
-
-from __future__ import annotations
-
-from numaplace.core.model.names import MARKER
 
 KUBELET_STEPS = "docs/kubelet.md"
 """The page on the drain, the state files and the price of each setting."""
@@ -14,8 +10,8 @@ KUBELET_STEPS = "docs/kubelet.md"
 MANY_NUMA_NODES = "docs/kubelet.md#more-than-8-numa-nodes"
 
 MARKER_PRICE = (
-    f"a pod with {MARKER} starts only on a node with a running daemon, and fails in a reboot without a "
-    "drain: docs/production.md#under-an-aligning-policy"
+    "Pods with the marker run only on nodes with numaplace, need its daemon to start, and are rejected after "
+    "a reboot without a drain"
 )
 
 EXCLUSIVE_PRICE = (

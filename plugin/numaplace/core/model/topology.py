@@ -33,7 +33,7 @@ class NumaTopology:
     @cached_property
     def without_cpus(self) -> int:
         """The mask of the NUMA nodes that have no CPUs; 0 if no CPU is known at all."""
-        with_cpus = mask_of(node for node, cpus in self.cpus.items() if cpus)
+        with_cpus = mask_of(self.nodes_with_cpus)
         return self.mask & ~with_cpus if with_cpus else 0
 
     def without_cpus_outside(self, affinity: int | None) -> int:
@@ -63,6 +63,11 @@ class NumaTopology:
             if group is not before and len(set(group.values())) > 1:
                 found = {node: (f"around {group[node]}", *inner) for node, inner in found.items()}
         return found
+
+    @property
+    def nodes_with_cpus(self) -> tuple[int, ...]:
+        """The NUMA nodes with CPUs. Others hold CXL memory or a GPU's memory, for example."""
+        return tuple(node for node in self.nodes if self.cpus.get(node))
 
     def node_of_cpu(self) -> dict[int, int]:
         return {cpu: node for node, cpus in self.cpus.items() for cpu in cpus}

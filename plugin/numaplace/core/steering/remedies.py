@@ -42,11 +42,7 @@ _DECLARE = (
 _OWN_CHOOSER = (
     "if the strategy matters more than the load of the cards, set the resource's relay.chooser to numaplace"
 )
-
-MARKER_PRICE = (
-    "Pods with the marker run only on nodes with numaplace, need its daemon to start, and are rejected after "
-    "a reboot without a drain"
-)
+_INIT_PRICE = "the initialization can then be slower, and fails if it needs those resources"
 
 
 def marker_remedy(*, is_served: bool = True, is_injected: bool = True) -> str:
@@ -126,12 +122,14 @@ REMEDIES: Mapping[Reason, Remedy] = {
     ),
     # These hold for one pod.
     Reason.INIT_CONTAINER: Remedy(
-        for_pod=f"give the init container a fraction of a CPU and no device; or {POD_SCOPE_ADVICE}"
+        for_pod=f"give the init container a fraction of a CPU and no device ({_INIT_PRICE}); "
+        f"or {POD_SCOPE_ADVICE}"
     ),
     Reason.UNSEEN: Remedy(
-        for_pod="give the init containers on this node a fraction of a CPU, no device and little memory"
+        for_pod="give the init containers on this node a fraction of a CPU, no device and little memory "
+        f"({_INIT_PRICE})"
     ),
-    Reason.TOO_MANY_HINTS: Remedy(for_pod="upgrade the kubelet to 1.36 or newer"),
+    Reason.TOO_MANY_HINTS: Remedy(for_pod="drain the node, and upgrade the kubelet to 1.36 or newer"),
 }
 
 

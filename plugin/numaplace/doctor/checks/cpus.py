@@ -11,30 +11,30 @@ from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.config.schema import ClusterMode, Config
-from numaplace.core.model.names import CPU, MARKER, Strategy
+from numaplace.core.explain.remedies import aligning_remedy
+from numaplace.core.model.names import CPU, Strategy
+from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.findings import Finding
 
 STATIC = "static"
 
 
-def cpus_beside_devices(config: Config, settings: KubeletSettings) -> Iterator[Finding]:
+def cpus_beside_devices(
+    config: Config, settings: KubeletSettings, topology: NumaTopology
+) -> Iterator[Finding]:
     """Yield findings if the static CPU manager assigns CPUs without regard to numaplace's devices."""
     if settings.policy != PolicyName.NONE or settings.cpu_policy != STATIC or not config.serves:
         return
-    yield _alignment_finding(config)
+    yield _alignment_finding(config, topology)
     if Strategy.LEAST_ALLOCATED in config.strategies:
-        yield from _uneven(config)
+        yield from _uneven(config, topology)
 
 
-def _alignment_finding(config: Config) -> Finding:
+def _alignment_finding(config: Config, topology: NumaTopology) -> Finding:
     seen = (
         "cpuManagerPolicy static under topologyManagerPolicy none: the kubelet chooses CPUs without regard "
         "to devices"
-    )
-    align = (
-        "where pods need both together, set topologyManagerPolicy to best-effort, restricted or "
-        "single-numa-node; the kubelet then chooses the NUMA nodes"
     )
     if config.follow_cpus and config.cluster.enabled is not ClusterMode.OFF:
         return Finding.ok(
@@ -43,16 +43,20 @@ def _alignment_finding(config: Config) -> Finding:
             "daemon knows the pod's request and the kubelet's configuration",
             seen,
         )
+    summary = "exclusive CPUs may be on another NUMA node than the devices"
+    if not config.follow_cpus and Strategy.LEAST_ALLOCATED in config.strategies:
+        # The user has accepted this price of an even spread. A warning would lead back to spread-reduced.
+        return Finding.ok("cpus-not-aligned", f"{summary}, because followCPUs is false", seen)
     missing = "followCPUs is false" if not config.follow_cpus else "cluster.enabled is false"
     return Finding.warning(
         "cpus-not-aligned",
-        "exclusive CPUs may be on another NUMA node than the devices",
+        summary,
         f"{seen}; {missing}",
-        f"followCPUs with the API server puts devices where the CPUs will be; or, {align}",
+        f"followCPUs with the API server puts devices where the CPUs will be; or {aligning_remedy(topology)}",
     )
 
 
-def _uneven(config: Config) -> Iterator[Finding]:
+def _uneven(config: Config, topology: NumaTopology) -> Iterator[Finding]:
     follows = config.follow_cpus and config.cluster.enabled is not ClusterMode.OFF
     counted = config.weights.of(CPU) > 0
     if not (follows or counted):
@@ -65,6 +69,6 @@ def _uneven(config: Config) -> Iterator[Finding]:
         "least-allocated spreads devices less than it could: the kubelet takes exclusive CPUs from the "
         f"lowest NUMA nodes first, and {' and '.join(causes)}",
         "cpuManagerPolicy static under topologyManagerPolicy none",
-        "for both an even spread and near CPUs, set topologyManagerPolicy: best-effort, and let pods request "
-        f"{MARKER}. If far CPUs are acceptable, set {' and '.join(settings)}; see docs/strategies.md",
+        f"if far CPUs are acceptable, set {' and '.join(settings)}; see docs/strategies.md. For both an even "
+        f"spread and near CPUs, {aligning_remedy(topology)}",
     )

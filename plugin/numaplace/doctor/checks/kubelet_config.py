@@ -11,6 +11,7 @@ from numaplace.adapters.kubelet.config.validation import StartFailure
 from numaplace.adapters.kubelet.versions import untested_text
 from numaplace.config.yamlfile.kubernetes_fields import KUBELET_CONFIGURATION
 from numaplace.config.yamlfile.readers import did_you_mean
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.checks.cpus import STATIC as _STATIC_CPU
 from numaplace.doctor.checks.cpus import cpus_beside_devices
@@ -22,6 +23,10 @@ from numaplace.util.errors import visible
 
 _NEEDED_GATES = ("KubeletPodResources", "KubeletPodResourcesGetAllocatable")
 _STATIC_MEMORY = "Static"
+APPLY_FILE = (
+    "restart the kubelet, and then the pod that the file is mounted in. If a policy or reservation has "
+    f"changed, drain the node first ({KUBELET_STEPS})"
+)
 
 
 def kubelet_config(facts: Facts) -> Iterator[Finding]:
@@ -37,8 +42,7 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
             f"{facts.kubelet.changed} was changed after the kubelet's start: the running kubelet uses an "
             "older version of it",
             "the file is newer than the kubelet's socket, or was replaced under the mount that shows it here",
-            "restart the kubelet, and then the pod that the file is mounted in; until then steering "
-            "ignores the file",
+            f"{APPLY_FILE}. Until then, steering ignores the file",
         )
     # doctor can find the file by itself, but the daemon reads it only if kubelet.configFile names it.
     if facts.kubelet_differences and facts.config.kubelet.config_file:
@@ -63,8 +67,8 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
     accepted = facts.kubelet_socket.listening and not facts.kubelet.changed and not contradictions
     yield from state_files(facts, machine, accepted=accepted)
     yield from kubelet_strategy(facts, settings)
-    if len(facts.topology.nodes) > 1:
-        yield from cpus_beside_devices(facts.config, settings)
+    if len(facts.topology.nodes_with_cpus) > 1:
+        yield from cpus_beside_devices(facts.config, settings, facts.topology)
 
 
 def _version(facts: Facts) -> Iterator[Finding]:
@@ -146,7 +150,7 @@ def _unknown_keys(facts: Facts) -> Iterator[Finding]:
             f"the kubelet ignores {visible(key)}: it has no such setting"
             f"{did_you_mean(key, KUBELET_CONFIGURATION)}",
             f"read from {', '.join(facts.kubelet.sources)}",
-            "correct the key, or remove it",
+            "remove the key, which changes nothing; or correct the key, which puts its setting into effect",
             sets_kubelet=True,
         )
 
@@ -229,6 +233,6 @@ def _contradictions(facts: Facts, settings: KubeletSettings) -> Iterator[Finding
                 "PodResources reports allocatable resources of this manager, so its policy is static"
                 if shown
                 else "PodResources reports no resources of this manager, so its policy is not static",
-                "restart the kubelet if its configuration was changed; otherwise name the file that it "
-                "runs with (--kubelet-config)",
+                "name the file that the kubelet runs with (--kubelet-config). If this is that file, drain "
+                f"the node, delete the manager's state file, and restart the kubelet ({KUBELET_STEPS})",
             )

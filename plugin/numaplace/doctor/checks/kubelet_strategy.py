@@ -19,6 +19,7 @@ from numaplace.core.model.names import (
     is_extended_resource,
     is_memory,
 )
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.topology_manager.options import (
     NUMA_ALLOCATION_STRATEGY,
     NUMA_SCORE_WEIGHTS,
@@ -52,7 +53,8 @@ def kubelet_strategy(facts: Facts, settings: KubeletSettings) -> Iterator[Findin
             else ""
         )
         yield Finding.ok(
-            "strategy-available", f"{subject} can follow {ours} itself: {_equivalent(facts, ours)}{limit}"
+            "strategy-available",
+            f"{subject} (see {KUBELET_STEPS}) can follow {ours} itself: {_equivalent(facts, ours)}{limit}",
         )
 
 
@@ -79,6 +81,7 @@ def _own_strategy(
         "strategy-differs",
         f"{summary}; numaplace's strategy and weights differ, and do not choose the NUMA nodes",
         detail,
+        "give numaplace the kubelet's strategy and weights. Or, "
         f"for the same choice as numaplace's, set {_equivalent(facts, ours)}",
         sets_kubelet=True,
     )

@@ -11,6 +11,7 @@ from numaplace.api.nri import NriStatus
 from numaplace.config.placement import placement_settings
 from numaplace.config.schema import NriMode
 from numaplace.core.model.mask import mask_of
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.model.ranges import ranges
 from numaplace.core.placement.text import numa_text
 from numaplace.doctor.checks.registration import LIFT_CONFINEMENT, RUN_AS_ROOT
@@ -49,7 +50,7 @@ def nri(facts: Facts) -> Iterator[Finding]:
             "settings-invalid",
             "nri.mode exclusive cannot work on this node, so no container is pinned",
             problem,
-            "change the setting that is named, or set nri.mode to follow",
+            "change the setting that is named, or set nri.mode to follow, which assigns no exclusive CPUs",
         )
     elif status is None or not status.connected:
         yield _not_connected(facts, status)
@@ -162,7 +163,8 @@ def _quota(facts: Facts) -> Iterator[Finding]:
         yield Finding.ok(
             "pod-cfs-quota",
             "containers with exclusive CPUs have no CFS quota, but NRI cannot lift the quota of their pod; "
-            "for busy polling, set cpuCFSQuota: false in the kubelet's configuration",
+            "for busy polling, set cpuCFSQuota: false in the kubelet's configuration; no CPU limit is then "
+            "enforced on the node (docs/nri.md#dpdk)",
         )
 
 
@@ -197,13 +199,25 @@ def _not_connected(facts: Facts, status: NriStatus | None) -> Finding:
     )
 
 
+def _choose_one_manager(facts: Facts) -> str:
+    if facts.config.nri.mode is NriMode.EXCLUSIVE:
+        return (
+            "set nri.mode: off. Or set the kubelet's policies to none, and delete its state files "
+            "(docs/nri.md#move-from-static)"
+        )
+    return (
+        "set nri.mode: off. Or, if no pod needs exclusive CPUs, drain the node, set cpuManagerPolicy: none, "
+        f"and delete cpu_manager_state ({KUBELET_STEPS})"
+    )
+
+
 def _others(facts: Facts, status: NriStatus | None) -> Iterator[Finding]:
     if status is not None and status.connected and status.reason:
         yield Finding.warning(
             "kubelet-managers-enabled",
             "numaplace pins no container: the kubelet's managers are enabled",
             status.reason,
-            "set nri.mode: off, or set the kubelet's policies to none; see docs/nri.md",
+            _choose_one_manager(facts),
         )
         return
     capacity = facts.pod_resources.capacity
@@ -212,7 +226,7 @@ def _others(facts: Facts, status: NriStatus | None) -> Iterator[Finding]:
             "kubelet-managers-enabled",
             "the kubelet's CPU manager sets the CPUs of all containers, so numaplace pins none",
             "PodResources shows exclusive CPUs, as under cpuManagerPolicy static",
-            "set either nri.mode: off or cpuManagerPolicy: none; see docs/nri.md",
+            _choose_one_manager(facts),
         )
         return
     samples = facts.daemon.values("numaplace_nri_containers_total") if facts.daemon else ()

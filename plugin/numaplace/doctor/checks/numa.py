@@ -11,20 +11,20 @@ from numaplace.core.model.hugepages import missing_hugepages
 from numaplace.core.model.located import locate, packable_gpus
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.model.text import counted, listed, numbers
-from numaplace.core.topology_manager.options import MAX_ALLOWABLE_NUMA_NODES, PolicyName, parse_options
+from numaplace.core.topology_manager.options import PolicyName
+from numaplace.doctor.checks.numa_limits import too_many_numa_nodes
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
 from numaplace.doctor.vendors import how_to_exclude
-from numaplace.util.errors import InputError
 
 
 def numa(facts: Facts) -> Iterator[Finding]:
     yield _nodes(facts)
-    yield from _too_many(facts)
+    yield from too_many_numa_nodes(facts)
     for resource, fact in facts.scans.items():
         devices = fact.scan.devices
         yield from _without_node(facts, resource, devices)
-        if len(facts.topology.nodes) > 1 and any(device.nodes for device in devices):
+        if len(facts.topology.nodes_with_cpus) > 1 and any(device.nodes for device in devices):
             yield _spread(facts, resource, devices)
     yield from _unpublished(facts)
     yield from _hugepages(facts)
@@ -63,48 +63,6 @@ def _nodes(facts: Facts) -> Finding:
         f"{shown}: {numbers(topology.nodes)}",
         f"without CPUs: {numbers(bare)}" if bare else f"read from {sysfs}/devices/system/node",
     )
-
-
-MOST_NODES_OF_THE_MEMORY_MANAGER = 16
-
-
-def _too_many(facts: Facts) -> Iterator[Finding]:
-    found, allowed = len(facts.topology.nodes), facts.config.max_allowable_numa_nodes
-    settings = facts.kubelet.settings
-    if found > allowed:
-        yield Finding.warning(
-            "numaplace-limit-exceeded",
-            f"{found} NUMA nodes are more than maxAllowableNUMANodes ({allowed})",
-            "numaplace aligns as a kubelet with such a limit would",
-            f"set maxAllowableNUMANodes: {found}, if slower decisions are acceptable",
-        )
-    if settings is None:
-        return
-    if settings.memory_policy == "Static" and found > MOST_NODES_OF_THE_MEMORY_MANAGER:
-        yield Finding.warning(
-            "memory-manager-limit-exceeded",
-            f"memoryManagerPolicy Static enumerates all 2^{found} sets of NUMA nodes for each container: "
-            "the kubelet hangs",
-            "NUMA nodes without memory count, too",
-            "set memoryManagerPolicy: None",
-            sets_kubelet=True,
-        )
-    if settings.policy == PolicyName.NONE:
-        return
-    try:
-        limit = parse_options(settings.options, alpha=True).max_allowable_numa_nodes
-    except InputError:
-        return
-    if found > limit:
-        yield Finding.problem(
-            "topology-manager-limit-exceeded",
-            f"{found} NUMA nodes are more than the kubelet allows ({limit}) under policy "
-            f"{settings.policy}: it does not start",
-            f"topologyManagerPolicyOptions, {MAX_ALLOWABLE_NUMA_NODES}",
-            f'set topologyManagerPolicyOptions: {{{MAX_ALLOWABLE_NUMA_NODES}: "{found}"}}, or '
-            "topologyManagerPolicy: none",
-            sets_kubelet=True,
-        )
 
 
 def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, ...]) -> Iterator[Finding]:

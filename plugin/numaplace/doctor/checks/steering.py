@@ -13,28 +13,27 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from numaplace.adapters.kubelet.config.model import KnownKubelet, steering_node
+from numaplace.adapters.kubelet.config.model import MOST_NUMA_NODES, KnownKubelet, steering_node
 from numaplace.adapters.kubelet.config.read import USUAL_FILE, KubeletSettings
 from numaplace.adapters.kubelet.versions import untested_text
 from numaplace.api.steering import Steering
 from numaplace.config.schema import ClusterMode, Config, NriMode, SteeringMode
 from numaplace.core.model.names import Strategy
 from numaplace.core.model.podresources import Allocatable
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.model.ranges import ranges
 from numaplace.core.steering.decision import Reason
 from numaplace.core.steering.remedies import REMEDIES, remedy_of
 from numaplace.core.topology_manager.options import NUMA_ALLOCATION_STRATEGY, PolicyName
 from numaplace.doctor.checks.declared_requests import too_large
+from numaplace.doctor.checks.kubelet_config import APPLY_FILE
+from numaplace.doctor.checks.numa_limits import POLICY_NONE
 from numaplace.doctor.checks.scope import separated_pods
 from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.checks.turns import turns
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
 
-_NOT_PREDICTED = (
-    "restart the kubelet if its configuration was changed; otherwise nothing needs to be done: "
-    "numaplace decides inside the NUMA nodes that the kubelet chooses"
-)
 _REJECTED_WITH_GATE = (
     "make sure that pods do not bypass the gate, for example with spec.nodeName or in an excluded namespace "
     "(docs/gate.md#limits), or keep steering.headroom free"
@@ -82,7 +81,9 @@ def _steering(facts: Facts) -> Iterator[Finding]:
         is_reported = found is not None and found.level is Level.WARNING
         if is_reported:
             seen = _without_reasons(seen, Reason.POLICY_UNKNOWN, Reason.KUBELET_UNTESTED)
-        yield from reported(_without_reasons(seen, *_OF_SETTINGS) if blocked else seen, facts.config)
+        if blocked:
+            seen = _without_reasons(seen, *_OF_SETTINGS)
+        yield from reported(seen, facts.config, numa_nodes=len(facts.topology.nodes))
 
 
 def _without_reasons(seen: Steering, *reasons: Reason) -> Steering:
@@ -193,9 +194,20 @@ def judged(facts: Facts) -> Finding | None:
             "policy-unknown",
             f"steering stays off: the kubelet's decisions cannot be predicted: {problem}",
             f"read from {', '.join(facts.kubelet.sources)}",
-            _NOT_PREDICTED,
+            _not_predicted(len(facts.topology.nodes)),
         )
     return _can_work(facts.config, settings)
+
+
+def _not_predicted(numa_nodes: int) -> str:
+    """Return the advice for a kubelet whose policy is known, but whose decisions cannot be predicted."""
+    harmless = "to leave the choice of NUMA nodes to the kubelet, set strategy: none for this node"
+    if numa_nodes > MOST_NUMA_NODES:
+        return f"{harmless}. To apply the strategy, {POLICY_NONE}"
+    return (
+        f"{harmless}. To apply the strategy, drain the node, correct the named setting if necessary, and "
+        f"restart the kubelet ({KUBELET_STEPS})"
+    )
 
 
 def _changed(file: str) -> Finding:
@@ -203,7 +215,7 @@ def _changed(file: str) -> Finding:
         "policy-unknown",
         f"steering ignores {file}, which was changed after the kubelet's start",
         "see the check kubelet-config",
-        "restart the kubelet, and then the pod that the file is mounted in",
+        APPLY_FILE,
     )
 
 
@@ -237,7 +249,7 @@ def _can_work(config: Config, settings: KubeletSettings) -> Finding:
 _CONFIGZ = "the daemon can read the node's configz only with get on nodes/configz, from kubelet 1.33"
 
 
-def reported(seen: Steering, config: Config) -> Iterator[Finding]:
+def reported(seen: Steering, config: Config, *, numa_nodes: int) -> Iterator[Finding]:
     if seen.mode == SteeringMode.OFF:
         yield Finding.warning(
             "daemon-config-differs",
@@ -256,10 +268,10 @@ def reported(seen: Steering, config: Config) -> Iterator[Finding]:
             f"{REMEDIES[Reason.HELD_OFF].for_node}; if this recurs, {remedy}",
         )
         return
-    yield from _current_decision(seen, config)
+    yield from _current_decision(seen, config, numa_nodes=numa_nodes)
 
 
-def _current_decision(seen: Steering, config: Config) -> Iterator[Finding]:
+def _current_decision(seen: Steering, config: Config, *, numa_nodes: int) -> Iterator[Finding]:
     details = [f"requests: {seen.requests_source}"] if seen.requests_source != "none" else []
     if seen.breaker.trips:
         details.append(f"the circuit breaker has opened {_times(seen.breaker.trips)}")
@@ -274,17 +286,19 @@ def _current_decision(seen: Steering, config: Config) -> Iterator[Finding]:
     for code, text in seen.reasons():
         if remedy_of(code).for_node:
             why = "; ".join((code, *details))
-            yield Finding.warning(code, f"{less}: {text}", why, _advice(code, seen, config))
+            yield Finding.warning(
+                code, f"{less}: {text}", why, _advice(code, seen, config, numa_nodes=numa_nodes)
+            )
         else:
             transient.append(text)
     if transient:
         yield Finding.ok("transient-reasons", f"{less} now: {'; '.join(transient)}", detail)
 
 
-def _advice(code: str, seen: Steering, config: Config) -> str:
+def _advice(code: str, seen: Steering, config: Config, *, numa_nodes: int) -> str:
     policy = seen.kubelet.policy or ""
     if code == Reason.POLICY_UNKNOWN and policy:
-        return _NOT_PREDICTED
+        return _not_predicted(numa_nodes)
     if code == Reason.POLICY_UNKNOWN and (more := advice(config, policy)):
         return f"{REMEDIES[Reason.POLICY_UNKNOWN].for_node}. Unless the policy is none, also {more}"
     # Under best-effort, ``advice`` does not mention steering.requests, because steering can learn requests

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
 from numaplace.adapters.kubelet.config.distributions import Distribution
+from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.doctor.checks.cluster import cluster
 from numaplace.doctor.checks.configuration import configuration
 from numaplace.doctor.checks.daemon import daemon
@@ -57,6 +58,11 @@ def examine(facts: Facts, checks: Mapping[str, Check] = CHECKS) -> tuple[Finding
 
 
 def _advice(finding: Finding, distribution: Distribution | None) -> str:
-    if not (finding.sets_kubelet and finding.advice and distribution):
-        return finding.advice
-    return f"{finding.advice}. On {distribution.name}: {distribution.change}"
+    advice = finding.advice
+    if not (finding.sets_kubelet and advice):
+        return advice
+    if KUBELET_STEPS not in advice:
+        advice += (
+            f". A kubelet that restarts with other settings can stop running pods: follow {KUBELET_STEPS}"
+        )
+    return f"{advice}. On {distribution.name}: {distribution.change}" if distribution else advice

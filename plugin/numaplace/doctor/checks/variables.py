@@ -15,7 +15,8 @@ _ADVICE: Mapping[str, str] = {
     Omission.CONTAINER: "the daemon needs PodResources, and pod specs from the API server or the Pods API",
     Omission.DEVICE: "the daemon's log names the resource; see the limits in docs/variables.md",
     Omission.NOT_RELAYED: "relay the plugins of all GPUs and NICs (docs/relay.md), or set nri.mode: "
-    "follow where neither the kubelet nor a DRA driver assigns CPUs",
+    "follow where neither the kubelet nor a DRA driver assigns CPUs, which confines containers to the CPUs "
+    "beside their devices (docs/nri.md#limits)",
     Omission.DEADLINE: "give the daemon more CPU, or raise deadline",
 }
 
@@ -27,6 +28,6 @@ def variables(daemon: DaemonFact) -> Iterator[Finding]:
             "variables-omitted",
             "some containers may lack NUMAPLACE_GPU_* variables",
             f"{reason}: {sample.value:.0f} since the daemon started",
-            _ADVICE.get(reason, "see the daemon's log")
-            + ". If no pod reads these variables, set variables: false",
+            "if no pod reads these variables, set variables: false. Otherwise, "
+            + _ADVICE.get(reason, "see the daemon's log"),
         )

@@ -14,6 +14,11 @@ from numaplace.adapters.kubelet.config.read import KubeletSettings, settings_of
 from numaplace.core.model.names import MEMORY, ResourceName
 from numaplace.core.model.quantity import binary_text
 from numaplace.core.model.ranges import ranges
+from numaplace.core.topology_manager.options import (
+    DEFAULT_MAX_ALLOWABLE_NUMA_NODES,
+    MAX_ALLOWABLE_NUMA_NODES,
+    PolicyName,
+)
 from numaplace.simulate.live.facts import LiveNode, Section
 from numaplace.simulate.scenario.kubelet import GATES, POLICY_KEYS, RESERVATION_KEYS, pod_level_gate
 
@@ -40,6 +45,10 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
         from_daemon: dict[str, Any] = {}
         if facts.policy:
             from_daemon = {"topologyManagerPolicy": facts.policy, "topologyManagerScope": facts.scope}
+            count = len(node.view.topology.nodes)
+            if facts.policy != PolicyName.NONE and count > DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
+                # The kubelet would not run without this option.
+                from_daemon["topologyManagerPolicyOptions"] = {MAX_ALLOWABLE_NUMA_NODES: str(count)}
         else:
             notes.append("Set topologyManagerPolicy and topologyManagerScope here to the kubelet's values.")
         notes.append(SHOWN)

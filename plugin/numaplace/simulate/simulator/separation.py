@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import Strategy
-from numaplace.core.model.scope_advice import NRI_POD_SCOPE_ADVICE, POD_SCOPE_ADVICE
+from numaplace.core.model.scope_advice import pod_scope_advice
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.records import Enforcement, Scenario
 from numaplace.simulate.simulator.comparison import Compared, Setting, compare, settings_for, with_setting
@@ -67,8 +67,9 @@ def _remedy(scenario: Scenario) -> str:
     It is empty if the scope is ``pod`` already. Containers are then separated only because the pod is too
     large for one NUMA node.
     """
-    if scenario.enforcement is Enforcement.NRI:
-        return "" if scenario.placement.scope is Scope.POD else NRI_POD_SCOPE_ADVICE
-    if scenario.kubelet.policy is PolicyName.NONE:
-        return f"{POD_SCOPE_ADVICE}, with an aligning topologyManagerPolicy"
-    return "" if scenario.kubelet.scope is Scope.POD else POD_SCOPE_ADVICE
+    nri = scenario.enforcement is Enforcement.NRI
+    settings = scenario.placement if nri else scenario.kubelet
+    advice = pod_scope_advice(single_numa_node=settings.policy is PolicyName.SINGLE_NUMA_NODE, nri=nri)
+    if settings.policy is PolicyName.NONE:
+        return f"{advice}, with an aligning topologyManagerPolicy"
+    return "" if settings.scope is Scope.POD else advice

@@ -11,9 +11,10 @@ from dataclasses import replace
 
 from numaplace.core.model.names import MARKER, ResourceName, Strategy
 from numaplace.core.model.pod import Pod
+from numaplace.core.model.prices import MARKER_PRICE
 from numaplace.core.model.text import listed
 from numaplace.core.scheduling.marker import INJECT_LABEL, OPT_OUT
-from numaplace.core.steering.remedies import MARKER_PRICE, marker_remedy
+from numaplace.core.steering.remedies import marker_remedy
 from numaplace.core.steering.unmarked import is_injected
 from numaplace.simulate.scenario.not_applied import MOST_NAMED
 from numaplace.simulate.scenario.records import Create, Enforcement, Scenario

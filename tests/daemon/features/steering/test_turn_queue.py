@@ -16,9 +16,9 @@ from numaplace.adapters.apiserver.objects import read_pod
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
+from numaplace.core.model.prices import MARKER_PRICE
 from numaplace.core.steering.arrivals import split_pod
 from numaplace.core.steering.queue.value import ADMISSIONS_SHARE, BINDINGS_SHARE, LOOKUP_SHARE
-from numaplace.core.steering.remedies import MARKER_PRICE
 from numaplace.core.steering.turn import MAX_CONTAINERS
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.steering.turns import planner

@@ -67,7 +67,7 @@ DISTRIBUTIONS = (
         "Bottlerocket",
         "/etc/kubernetes/kubelet/config",
         "set it under settings.kubernetes, in the node group's user data or with apiclient: apiclient set "
-        "kubernetes.topology-manager-policy=restricted",
+        "kubernetes.SETTING=VALUE",
         file="/etc/kubernetes/kubelet/config",
     ),
     Distribution(
@@ -101,8 +101,7 @@ DISTRIBUTIONS = (
     Distribution(
         "minikube",
         "/var/lib/minikube",
-        "pass it when the cluster starts: minikube start "
-        "--extra-config=kubelet.topology-manager-policy=restricted",
+        "pass it when the cluster starts: minikube start --extra-config=kubelet.SETTING=VALUE",
         file="/var/lib/kubelet/config.yaml",
     ),
     Distribution(

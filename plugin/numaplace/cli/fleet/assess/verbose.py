@@ -19,16 +19,21 @@ from numaplace.cli.fleet.assess.verdict import (
 from numaplace.cli.output.measures import LEGEND, gpus_text, measures_table
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER
+from numaplace.core.model.prices import EXCLUSIVE_PRICE
 from numaplace.core.model.text import counted
 from numaplace.core.state.measures import combined
 from numaplace.simulate.scenario.records import Enforcement
+from numaplace.util.manual import with_installed_paths
 
 ESTIMATE = (
     "The replay is an estimate. It creates the running pods on empty nodes, oldest first, so it lacks the "
     "gaps that terminated pods leave. It simulates the GPU plugins of NVIDIA, AMD and Intel, and assumes "
     "equal links between all GPUs. Without numaplace, other devices are chosen at random."
 )
-NRI_OPTIONAL = "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive."
+NRI_OPTIONAL = (
+    "To pin the unpinned containers beside their devices, also set config.nri.mode: exclusive. "
+    f"Then {EXCLUSIVE_PRICE}."
+)
 GATE_OPTIONAL = (
     "The binding gate is optional on these nodes: under the policy none without a strict placement.policy, "
     "it neither steers nor rejects pods. Keep the gate if other nodes need it, if pods request "
@@ -61,7 +66,7 @@ def group_details(assessed: Assessed, *, colour: bool) -> Iterator[str]:
         heading = f"Estimate, from a replay of {counted(len(assessed.replayed), 'node')}:"
         yield f"{heading}\n{measures_table(columns, colour=colour, turned=True)}"
     if advice and advice.enforcement is Enforcement.PREFERRED and now.unpinned and kind.allows_nri:
-        yield NRI_OPTIONAL
+        yield prose(with_installed_paths(NRI_OPTIONAL))
 
 
 def footnotes(assessed: Sequence[Assessed], optional: Mapping[str, Any]) -> Iterator[str]:

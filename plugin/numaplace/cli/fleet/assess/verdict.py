@@ -22,6 +22,7 @@ from numaplace.cli.fleet.assess.values import (
 from numaplace.cli.output.table import BOLD, filled, paint
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER
+from numaplace.core.model.prices import EXCLUSIVE_PRICE, KUBELET_STEPS, MANY_NUMA_NODES, MARKER_PRICE
 from numaplace.core.model.text import listed
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting
@@ -40,7 +41,7 @@ CLAIMED_GPUS = (
 )
 CPU_DRIVER_PLACES = "A DRA driver assigns the CPUs, and there are no devices that numaplace could choose."
 ONE_SOCKET = "set preferClosestNUMANodes. Without it, a pod can span two sockets although one has room."
-NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/strategies.md."
+NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/kubelet.md."
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
 ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
 OLD_KUBELET = (
@@ -62,11 +63,15 @@ REDIRECT_SOME = (
 )
 REDIRECTION_PRICE = "A node with a redirected plugin lacks its devices while the daemon is unavailable."
 FOREIGN = "numaplace does not choose {resources}, and the estimate assumes that. {reason} (docs/relay.md)."
-NEXT_STEP = {
-    Enforcement.GATE: f"Then add {MARKER}: 1 to the limits of the containers to be placed, or label their "
-    "namespace with numaplace.io/inject-marker=true: docs/gate.md.",
-    Enforcement.NRI: "The container runtime must have NRI enabled: docs/nri.md.",
-}
+ADD_MARKER = (
+    f"Then add {MARKER}: 1 to the limits of the containers to be placed, or label their namespace with "
+    f"numaplace.io/inject-marker=true: docs/gate.md. {MARKER_PRICE}."
+)
+ENABLE_NRI = f"The container runtime must have NRI enabled. With these values, {EXCLUSIVE_PRICE}."
+TOO_LARGE_TO_STEER = (
+    "With so many NUMA nodes, a goal chooses the NUMA node only under the policy none, and doctor reports "
+    f"any other policy: {MANY_NUMA_NODES}."
+)
 
 
 def verdict_text(assessed: Assessed, *, colour: bool) -> str:
@@ -135,8 +140,10 @@ def _active_settings(assessed: Assessed) -> Iterator[str]:
 
 def _next_steps(assessed: Assessed, advice: Setting) -> Iterator[str]:
     group = assessed.group
-    if advice.enforcement in NEXT_STEP:
-        yield NEXT_STEP[advice.enforcement]
+    if advice.enforcement is Enforcement.NRI:
+        yield ENABLE_NRI
+    elif advice.enforcement is Enforcement.GATE and not group.kind.too_large_to_steer:
+        yield ADD_MARKER
     if group.vendors and group.unserved:
         labels = " ".join(f"numaplace.io/relay-{vendor}=true" for vendor in sorted(group.vendors))
         if assessed.redirection.mixed:
@@ -150,10 +157,12 @@ def _next_steps(assessed: Assessed, advice: Setting) -> Iterator[str]:
 
 
 def _limits(group: Group) -> Iterator[str]:
-    """Yield why numaplace cannot attach to plugins of these nodes."""
+    """Yield why numaplace cannot steer on these nodes, or attach to their plugins."""
     kind = group.kind
     if not kind.policy:
         return
+    if kind.aligns and kind.too_large_to_steer:
+        yield with_installed_paths(TOO_LARGE_TO_STEER)
     if kind.unattachable:
         yield OLD_KUBELET.format(resources=listed(kind.unattachable), nodes=listed(group.names))
     if kind.foreign:
@@ -164,7 +173,7 @@ def _limits(group: Group) -> Iterator[str]:
         else:
             reason = (
                 "The chart cannot redirect the plugin, or the resource is in relay.exclude. An aligning "
-                "Topology Manager policy works with any plugin"
+                f"Topology Manager policy works with any plugin, at the price that {KUBELET_STEPS} names"
             )
         yield with_installed_paths(FOREIGN.format(resources=listed(kind.foreign), reason=reason))
 
