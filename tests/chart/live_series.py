@@ -166,7 +166,7 @@ def trouble(metrics: Metrics) -> None:
     for reason in LeftAlone:
         metrics.nri.container(reason)
     metrics.podresources_call("List", "UNAVAILABLE")
-    metrics.restarted("poller")
+    metrics.restart_counter("poller")()
     metrics.variables_omitted(Omission.DEVICE)
     metrics.reloaded(ReloadResult.REFUSED)
     metrics.cluster_watch_call("watch", "UNAVAILABLE")

@@ -27,7 +27,11 @@ class Task:
     def start(self) -> asyncio.Task[None]:
         return asyncio.create_task(
             supervise(
-                "poller", self.run, log=self.log, restarted=self.restarts.append, first_backoff_seconds=0.001
+                "poller",
+                self.run,
+                log=self.log,
+                restarted=lambda: self.restarts.append("poller"),
+                first_backoff_seconds=0.001,
             )
         )
 
@@ -73,7 +77,11 @@ async def test_a_cancellation_that_comes_with_a_failure_ends_it() -> None:
 
     restarts: list[str] = []
     run = supervise(
-        "poller", group, log=RecordedLog(), restarted=restarts.append, first_backoff_seconds=0.001
+        "poller",
+        group,
+        log=RecordedLog(),
+        restarted=lambda: restarts.append("poller"),
+        first_backoff_seconds=0.001,
     )
     running = asyncio.create_task(run)
     await asyncio.wait({running}, timeout=20)

@@ -184,7 +184,7 @@ def test_what_a_peer_makes_up_makes_no_new_series(metrics):
 
 
 def test_life_cycle(metrics):
-    metrics.restarted("poller")
+    metrics.restart_counter("poller")()
     metrics.reloaded(ReloadResult.REFUSED)
     metrics.set_inotify(available=True)
     found = scrape(metrics)

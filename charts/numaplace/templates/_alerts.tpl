@@ -52,14 +52,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
     summary: numaplace on {{ "{{ $labels.node }}" }} places {{ "{{ $labels.resource }}" }} with incomplete state ({{ "{{ $labels.reason }}" }})
     description: Pods run, but their devices may not follow the strategy. The log has an entry for each such decision.
 - alert: NumaplaceBug
-  # A counter that begins with 1 has not increased in Prometheus's eyes.
-  expr: |-
-    sum by (node, resource, reason) (increase(numaplace_fallbacks_total{reason=~"error|invalid-answer"}[15m])) > 0
-    or
-    sum by (node, resource, reason) (
-      numaplace_fallbacks_total{reason=~"error|invalid-answer"}
-      unless numaplace_fallbacks_total{reason=~"error|invalid-answer"} offset 15m
-    ) > 0
+  expr: sum by (node, resource, reason) (increase(numaplace_fallbacks_total{reason=~"error|invalid-answer"}[15m])) > 0
   labels: {severity: warning}
   annotations:
     summary: A decision about {{ "{{ $labels.resource }}" }} on {{ "{{ $labels.node }}" }} failed because of a bug in numaplace ({{ "{{ $labels.reason }}" }})

@@ -127,7 +127,7 @@ class Gate:
         async with AsyncExitStack() as stack:
             stack.push_async_callback(self._daemons.close)
             stack.push_async_callback(nominator.close)
-            runs = (supervise(name, run, log=log, restarted=lambda _: None) for name, run in work.items())
+            runs = (supervise(name, run, log=log, restarted=lambda: None) for name, run in work.items())
             stack.push_async_callback(end_tasks, [asyncio.create_task(one) for one in runs])
             certificate = self._certificate
             for listener in (

@@ -1,12 +1,15 @@
 """All metrics of the daemon, in a private registry.
 
 ``docs/metrics.md`` describes each metric, and links to the terms in its help text.
+
+PromQL's ``increase`` and ``rate`` do not see the event with which a series begins. So the counters of
+incidents start at 0, as soon as their resource, task or feature runs.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from prometheus_client import CONTENT_TYPE_PLAIN_0_0_4, Gauge, ProcessCollector, generate_latest
 
@@ -112,7 +115,7 @@ class Metrics:
             "vendor_stranded", "Device plugins that are redirected to numaplace, and not relayed.", "reason"
         )
         self._vendor_outages = families.counter(
-            "vendor_outages", "Disconnections of a vendor plugin.", "resource"
+            "vendor_outages", "Disconnections of a redirected vendor plugin.", "resource"
         )
         self._vendor_lists_refused = families.counter(
             "vendor_lists_refused", "Device lists of a vendor plugin that were rejected.", "resource"
@@ -193,6 +196,22 @@ class Metrics:
             registry=self._registry,
         )
         families.gauge("build_info", "Always 1.", "version").at(version).set(1)
+
+    def start_resource(self, resource: ResourceName) -> None:
+        for reason in FallbackReason:
+            self._fallbacks.at(resource, reason)
+        self._durations.at(resource)
+        for counter in (self._starved, self._bypasses, self._vendor_outages, self._vendor_lists_refused):
+            counter.at(resource)
+
+    def start_events(self, results: Iterable[str]) -> None:
+        for result in results:
+            self._events.at(result)
+
+    def start_rejections(self, reasons: Iterable[str]) -> None:
+        for reason in sorted(reasons):
+            for result in RejectionResult:
+                self._rejections.at(reason, result)
 
     def decided(
         self,
@@ -331,8 +350,9 @@ class Metrics:
         """
         self._podresources.at(method if method in METHODS else OTHER, code if code in CODES else OTHER).inc()
 
-    def restarted(self, task: str) -> None:
-        self._restarts.at(task).inc()
+    def restart_counter(self, task: str) -> Callable[[], None]:
+        """Start the task's series, and return the function that counts a restart."""
+        return self._restarts.at(task).inc
 
     def reloaded(self, result: ReloadResult) -> None:
         self._reloads.at(result).inc()

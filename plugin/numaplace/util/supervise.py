@@ -20,13 +20,13 @@ async def supervise(
     run: Callable[[], Awaitable[None]],
     *,
     log: EventLog,
-    restarted: Callable[[str], None],
+    restarted: Callable[[], None],
     first_backoff_seconds: float = FIRST_BACKOFF_SECONDS,
     resource: str | None = None,
 ) -> None:
     """Await ``run()``, and restart it whenever it raises or returns, until this function is cancelled.
 
-    ``restarted(task)`` is called at each restart. A ``CancelledError`` from ``run`` counts as a crash unless
+    ``restarted`` is called at each restart. A ``CancelledError`` from ``run`` counts as a crash unless
     this task itself was cancelled, because grpcio also raises it for a closed channel.
     """
     clock = asyncio.get_running_loop().time
@@ -47,7 +47,7 @@ async def supervise(
             raise asyncio.CancelledError
         if clock() - started >= HEALTHY_AFTER_SECONDS:
             backoff.reset()
-        restarted(task)
+        restarted()
         await asyncio.sleep(backoff.pause())
 
 

@@ -54,7 +54,7 @@
   summary: numaplace on n1 places nvidia.com/gpu with incomplete state (stale)
 - alert: NumaplaceBug
   id: the first one
-  series: {'numaplace_fallbacks_total{node="n1",resource="nvidia.com/gpu",reason="error"}': "_x20 1x40"}
+  series: {'numaplace_fallbacks_total{node="n1",resource="nvidia.com/gpu",reason="error"}': "0x19 1x40"}
   quiet: 19m
   fires: 20m
   labels: {node: n1, resource: nvidia.com/gpu, reason: error, severity: warning}

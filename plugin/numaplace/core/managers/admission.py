@@ -44,6 +44,9 @@ The node-wide check of requests (``node_fit``) gives them. From kubelet 1.38, th
 them too.
 """
 
+REJECTION_REASONS = _MANAGER_REASONS | _SHARED_REASONS
+"""The reasons for which ``is_manager_rejection`` can be true."""
+
 NO_AFFINITY = Hint(None, preferred=False)
 """The hint that managers get under policy ``none``, where the Topology Manager computes no affinity."""
 

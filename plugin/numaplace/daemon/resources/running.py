@@ -201,7 +201,9 @@ class RunningResource:
     def _supervised(self, task: str, run: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
         resource = self._service.resource
         return asyncio.create_task(
-            supervise(task, run, log=self._log, restarted=self._metrics.restarted, resource=resource),
+            supervise(
+                task, run, log=self._log, restarted=self._metrics.restart_counter(task), resource=resource
+            ),
             name=f"{task} {resource}",
         )
 

@@ -15,6 +15,7 @@ from numaplace.adapters.apiserver.pods import Refused
 from numaplace.api.rejections import RejectedPod, Rejections
 from numaplace.core.explain.cause import Cause
 from numaplace.core.explain.cause_text import caveats, summary, why_rejected
+from numaplace.core.managers.admission import REJECTION_REASONS
 from numaplace.core.model.pod_size import SpecBudget, size_bytes
 from numaplace.daemon.apiserver.cluster import Cluster
 from numaplace.daemon.explainer import NodeAtMoment
@@ -63,6 +64,7 @@ class RejectionsFeature(Feature):
         self._arrived = asyncio.Event()
         self._owners = TokenBuckets(rate_per_second=1 / OWNER_REFILL_SECONDS, burst=OWNER_BURST)
         self._records = Recent[str, _Record](limit=MAX_REMEMBERED)
+        services.metrics.start_rejections(REJECTION_REASONS)
         cluster.on_rejected.add(self._rejected)
 
     def acting_tasks(self) -> Tasks:

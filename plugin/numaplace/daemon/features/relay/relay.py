@@ -421,7 +421,7 @@ class Relay:
         async def once_owned() -> None:
             await context.owned.wait()
             await supervise(
-                task, run, log=context.log, restarted=context.metrics.restarted, resource=resource
+                task, run, log=context.log, restarted=context.metrics.restart_counter(task), resource=resource
             )
 
         return asyncio.create_task(once_owned(), name=task)
