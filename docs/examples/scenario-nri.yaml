@@ -12,7 +12,7 @@ placement:
   strategy: most-allocated
   weights: "nvidia.com/gpu=10"
   enforcement: nri
-  nri: {memory: true}
+  nri: {memory: prefer}
 allocated:
   - {numa: 0, cpu: 48, memory: 64Gi, nvidia.com/gpu: 1}
   - {numa: 1, cpu: 16, memory: 32Gi, nvidia.com/gpu: 3}

@@ -62,6 +62,15 @@ def allocatable() -> list[dict[str, float]]:
     return [{"cpu": CPUS_EACH - reserved[numa], **same} for numa in TOPOLOGY.node_ids]
 
 
+def counted(pod: Pod) -> Pod:
+    """Return the pod without the containers that share all CPUs, whose memory counts on no NUMA node."""
+    containers, init = (
+        tuple(one for one in some if isinstance(one.limits["cpu"], int))
+        for some in (pod.containers, pod.init_containers)
+    )
+    return replace(pod, containers=containers, init_containers=init)
+
+
 @dataclass
 class Worker:
     """The cluster's node with numaplace."""
@@ -109,7 +118,7 @@ class Worker:
         return large.cpus(id_), large.memory_nodes(id_)
 
     def homes(self, pod: Pod) -> list[int]:
-        """Return the NUMA nodes of the devices, exclusive CPUs and memory of a pod's lasting containers."""
+        """Return the NUMA nodes of the devices and exclusive CPUs of a pod's lasting containers."""
         found, held = set[int](), self.node.held()[pod.name]
         for one in (*pod.init_containers, *pod.containers):
             if one.name in pod.lasting_containers:
@@ -117,8 +126,7 @@ class Worker:
                 if isinstance(one.limits["cpu"], int):
                     assert len(cpus) == one.limits["cpu"], (pod.name, one.name, cpus)
                     found |= {cpu // CPUS_EACH for cpu in cpus}
-                first, _, last = memory.partition("-")
-                found |= set(range(int(first), int(last or first) + 1))
+                assert not memory, "the recipe binds no memory"
                 devices = (id_ for ids in held[one.name].devices.values() for id_ in ids)
                 found |= {self.node.hardware.node_of[id_] for id_ in devices}
         return sorted(found)
@@ -162,12 +170,12 @@ class Play:
 
     def choice(self, pod: Pod, weights: str | None = None) -> int:
         sign = {"pack": MOST, "spread": LEAST}[self._story.goal]
-        return self.machine.choice(pod, sign, self._story.weights if weights is None else weights)
+        return self.machine.choice(counted(pod), sign, self._story.weights if weights is None else weights)
 
     def expect(self, pod: Pod) -> int:
         numa = self.choice(pod)
-        self.by_scores += numa != self.machine.choice(pod, LOWEST_ID)
-        self.machine.pods[pod.name] = (numa, pod)
+        self.by_scores += numa != self.machine.choice(counted(pod), LOWEST_ID)
+        self.machine.pods[pod.name] = (numa, counted(pod))
         return numa
 
     def create(self, *shapes: Pod) -> list[int]:
@@ -215,8 +223,39 @@ def test_replicas_are_spread_after_a_pod_that_needed_all_numa_nodes(worker: Work
     assert worker.warnings() == []
     [home] = worker.homes(old)
     worker.delete(large)
-    play.machine.pods[old.name] = (home, old)
+    play.machine.pods[old.name] = (home, counted(old))
     assert Counter([home, *play.create(*[DATABASE] * 7)]) == TWO_EACH
+
+
+def test_a_rolling_update_leaves_each_replica_a_numa_node(worker: Worker) -> None:
+    """A successor has its predecessor's name, and fits only on the CPUs that the predecessor had."""
+    worker.install(STORIES[3].values, RECIPE)
+    api, shell, labels = worker.node.api, worker.fresh.shell, {"app": "db"}
+    sample = worker.run(Pod("sample", (box("main", 2), box("engine", 18))))
+    spec = api.get(f"/api/v1/namespaces/default/pods/{sample.name}")["spec"]
+    del spec["nodeName"]
+    worker.delete(sample)
+    replicas = [replace(sample, name=f"db-{number}") for number in TOPOLOGY.node_ids]
+    template = {"metadata": {"labels": labels}, "spec": spec}
+    wanted = {"replicas": len(replicas), "selector": {"matchLabels": labels}, "template": template}
+    api.create("/apis/apps/v1/namespaces/default/statefulsets", {"metadata": {"name": "db"}, "spec": wanted})
+    try:
+        shell("kubectl rollout status statefulset/db")
+        # A daemon that starts reads the running pods' specs from the kubelet, and keeps them.
+        worker.restart_daemon()
+        for _ in range(2):
+            shell("kubectl rollout restart statefulset/db && kubectl rollout status statefulset/db")
+            assert sorted(map(worker.homes, replicas)) == [[0], [1], [2], [3]], worker.inspect()
+        assert worker.warnings() == []
+    finally:
+        shell("kubectl delete statefulset db")
+
+
+def test_packed_pods_move_on_when_the_hugepages_of_a_numa_node_are_taken(worker: Worker) -> None:
+    play, upf = Play(worker, STORIES[2]), Pod("upf", (box("main", 4, {PAGES: "384Mi", VF: 1}),))
+    assert play.create(upf, upf) == [0, 0]
+    worker.restart_daemon()
+    assert play.create(upf, upf) == [1, 1]
 
 
 def test_story_2_jobs_are_consolidated(worker: Worker) -> None:

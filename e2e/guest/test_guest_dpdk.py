@@ -109,8 +109,8 @@ def restart_daemon(site: Site) -> None:
 class Play:
     """Runs the example's pod several times. Each must be where the KEP's rule with this ``sign`` puts it."""
 
-    def __init__(self, site: Site, report: Report, *, sign: int, marker: bool = True) -> None:
-        self._site, self._report, self._sign, self._marker = site, report, sign, marker
+    def __init__(self, site: Site, report: Report, *, sign: int, nri: bool = False) -> None:
+        self._site, self._report, self._sign, self._nri = site, report, sign, nri
         self._rule = kep_rule.Machine([ALLOCATABLE] * len(MACHINE.nodes))
         self._forwarded = Counter[str]()
 
@@ -123,7 +123,7 @@ class Play:
         numa = self._rule.choice(pod, self._sign)
         self._rule.pods[pod.name] = (numa, pod)
         before = site.guest.free_hugepages()
-        site.node.create_manifest(pod.name, example_pod(pod.name, marker=self._marker))
+        site.node.create_manifest(pod.name, example_pod(pod.name, marker=not self._nri))
         wait_for(site.node, [pod], limit_seconds=SLOW_SECONDS)
         output = self._wait_for_statistics(pod.name)
         after = site.guest.free_hugepages()
@@ -147,7 +147,7 @@ class Play:
             assert site.node.restart_count(name) == 0
             assert cpus < site.guest.numa_nodes()[numa]
             assert len(cpus - taken) == len(cpus) == SIZES["cpu"]
-            assert memory_nodes == {numa}
+            assert memory_nodes == ({0, 1} if self._nri else {numa})
             taken |= cpus
             port = numa, VFIO_PORT
             assert reflected(site.guest, port, output.mac, count=FRAMES, limit_seconds=SLOW_SECONDS) == FRAMES
@@ -211,7 +211,7 @@ def test_steering_balances_the_pods(site: Site, report: Report) -> None:
 def test_the_nri_recipe_balances_the_pods(site: Site, report: Report) -> None:
     report.lines.append("DPDK with the NRI recipe")
     with_nri(site, STORIES[1].goal)
-    play = Play(site, report, sign=kep_rule.LEAST, marker=False)
+    play = Play(site, report, sign=kep_rule.LEAST, nri=True)
     play.start()
     second = play.start()
     play.check()

@@ -298,6 +298,7 @@ RELAY = "relay: {accept: [a.io/*]}\n"
         ("deadline: 1s", "deadline", "", RELAY),
         ("gate: {marker: true}", "gate.marker", "", None),
         ("nri: {memory: true}", "nri.memory", "", None),
+        ("nri: {mode: follow, memory: prefer}", "nri.memory", RELAY, None),
         ("nri: {mode: follow, requireExclusiveCPUs: true}", "nri.requireExclusiveCPUs", RELAY, None),
         ("cluster: {nodeResourceTopologyPolicy: effective}", "cluster.nodeResourceTopologyPolicy", "", None),
         ("cluster: {podsFingerprint: all}", "cluster.podsFingerprint", "", None),

@@ -96,6 +96,15 @@ def test_errors_name_the_source(setting):
         assert [one.startswith(f"{source}: {setting.key}: ") for one in caught.value.problems] == [True]
 
 
+@pytest.mark.parametrize(
+    ("text", "value"), [("true", True), ("Yes", True), ("off", False), ("prefer", "prefer")]
+)
+def test_nri_memory_is_a_switch_with_a_third_value(text, value):
+    [setting] = (one for one in SCALARS if one.key == "nri.memory")
+    assert setting.is_bool, "the flag alone means true"
+    assert at(load_config(None, env={setting.env: text}, flags={}).config, setting.key) == value
+
+
 def test_names_are_the_kubelets_own_where_it_has_them():
     assert flag_of("preferClosestNUMANodes") == "--prefer-closest-numa-nodes"
     assert flag_of("followCPUs") == "--follow-cpus"

@@ -37,8 +37,8 @@ async def test_each_remedy_removes_the_warning(running):
 
     running.kubelet_file(topologyManagerPolicy="none")
     unpinned = judged(await running.facts(**GOAL, nri={"mode": "exclusive"}))
-    pinned = judged(await running.facts(**GOAL, nri={"mode": "exclusive", "memory": True}))
-    unpinned.assert_remedied(FINDING, "nri.memory: true", after=pinned)
+    pinned = judged(await running.facts(**GOAL, nri={"mode": "exclusive", "memory": "prefer"}))
+    unpinned.assert_remedied(FINDING, "nri.memory: prefer", after=pinned)
 
     set_pages(running, {1: 1})
     before.assert_remedied(

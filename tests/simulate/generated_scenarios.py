@@ -8,6 +8,12 @@ from hypothesis import strategies as st
 from numaplace.config.yamlfile.names import parse_cpu_list
 
 RESOURCES = ("example.com/gpu", "example.com/vf")
+STATIC_MANAGERS = {
+    "cpuManagerPolicy": "static",
+    "memoryManagerPolicy": "Static",
+    "reservedSystemCPUs": "0",
+    "reservedMemory": [{"numaNode": 0, "limits": {"memory": "1Gi"}}],
+}
 
 
 @st.composite
@@ -59,15 +65,48 @@ def scenarios(draw):
                 st.sampled_from(["none", "best-effort", "restricted", "single-numa-node"])
             ),
             "topologyManagerScope": draw(st.sampled_from(["container", "pod"])),
-            "cpuManagerPolicy": "static",
-            "memoryManagerPolicy": "Static",
-            "reservedSystemCPUs": "0",
-            "reservedMemory": [{"numaNode": 0, "limits": {"memory": "1Gi"}}],
+            **STATIC_MANAGERS,
         },
         "placement": {
             "strategy": draw(st.sampled_from(["most-allocated", "least-allocated"])),
             "enforcement": draw(st.sampled_from(["off", "kubelet", "preferred"])),
         },
+        "steps": steps,
+    }
+
+
+def small_pods(rng):
+    """Return a scenario in which NUMA nodes fill up, but nearly every pod fits one of them.
+
+    An init container that exits may be much larger than the other containers. Its pod is deleted at once,
+    because the kubelet would keep that container's CPUs, and numaplace would not.
+    """
+
+    def container(name, scale=1):
+        devices = {resource: rng.choice((1, 1, 2)) for resource in RESOURCES if rng.random() < 0.3}
+        cpu = rng.choice((1, 2, 2 + scale, "500m"))
+        return {"name": name, "cpu": cpu, "memory": f"{rng.randint(1, 4 * scale)}Gi", **devices}
+
+    nodes, steps, live = range(rng.randint(2, 4)), [], []
+    for name in (f"p{number}" for number in range(10)):
+        if len(live) >= 2 * len(nodes):
+            steps.append({"delete": live.pop(rng.randrange(len(live)))})
+        pod = {"name": name, "containers": [container(f"c{n}") for n in range(rng.randint(1, 2))]}
+        steps.append({"create": pod})
+        if rng.random() < 0.3:
+            pod["initContainers"] = [container("i", scale=3)]
+            steps.append({"delete": name})
+            continue
+        if rng.random() < 0.2:
+            pod["initContainers"] = [container("i") | {"restartPolicy": "Always"}]
+        live.append(name)
+    return {
+        "node": {
+            "numaNodes": [{"id": n, "cpus": f"{n * 14}-{n * 14 + 13}", "memory": "20Gi"} for n in nodes],
+            "devices": [{"resource": one, "numa": n, "count": 6} for one in RESOURCES for n in nodes],
+        },
+        "kubelet": STATIC_MANAGERS | {"topologyManagerScope": rng.choice(("container", "pod"))},
+        "placement": {"strategy": rng.choice(("most-allocated", "least-allocated"))},
         "steps": steps,
     }
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import io
 import json
+from random import Random
 
 import pytest
-from effort import examples
-from generated_scenarios import assert_disjoint, scenarios
+from effort import examples, in_chunks
+from generated_scenarios import assert_disjoint, scenarios, small_pods
 from hypothesis import given, settings
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
@@ -68,11 +69,11 @@ def with_init_container(document):
     }
 
 
-@pytest.mark.parametrize("has_groups", [True, False], ids=["memory", "no memory manager"])
-@settings(max_examples=examples(60))
-@given(scenarios())
-def test_without_closeness_cpus_and_memory_are_those_of_a_kubelet_with_the_kep(has_groups, document):
-    """Until that kubelet refuses a pod, or its memory groups matter: numaplace has neither."""
+def compare_with_the_kep(document, has_groups):
+    """Assert that CPUs and memory are those of a kubelet with the KEP; return the compared containers.
+
+    The comparison ends when that kubelet rejects a pod, or its memory groups matter: numaplace has neither.
+    """
     document["kubelet"]["topologyManagerPolicy"] = "best-effort"
     document["placement"] |= {"enforcement": "kubelet", "closeness": "off"}
     # Of a NUMA node without one, numaplace keeps a CPU for all.
@@ -80,7 +81,9 @@ def test_without_closeness_cpus_and_memory_are_those_of_a_kubelet_with_the_kep(h
     document["kubelet"]["reservedSystemCPUs"] = ",".join(first)
     if not has_groups:
         del document["kubelet"]["memoryManagerPolicy"], document["kubelet"]["reservedMemory"]
-    for ours, theirs in zip(played(pinned(document)), played(document), strict=True):
+    equal = []
+    following = [*document["steps"][1:], None]
+    for ours, theirs, then in zip(played(pinned(document)), played(document), following, strict=True):
         if "delete" in ours:
             continue
         if not theirs["admitted"]:
@@ -89,12 +92,37 @@ def test_without_closeness_cpus_and_memory_are_those_of_a_kubelet_with_the_kep(h
             break  # numaplace plans again with the devices that the pod got
         for mine, other in zip(ours["containers"], theirs["containers"], strict=True):
             if has_groups and not (other["preferred"] and len(other["affinity"]) == 1):
-                return
+                return equal
             assert compared(mine, has_groups) == compared(other, has_groups), (ours["pod"], mine["name"])
+            equal.append(other)
         if any(len(held["numa"]) > 1 for one in theirs["containers"] for held in one["devices"].values()):
             break  # of several NUMA nodes each side takes devices in its own order
-        if ours["pod"] in with_init_container(document):
+        if ours["pod"] in with_init_container(document) and then != {"delete": ours["pod"]}:
             break
+    return equal
+
+
+with_and_without_memory = pytest.mark.parametrize(
+    "has_groups", [True, False], ids=["memory", "no memory manager"]
+)
+
+
+@with_and_without_memory
+@in_chunks(30, size=10)
+def test_without_closeness_cpus_and_memory_are_those_of_a_kubelet_with_the_kep(has_groups, seeds):
+    documents = [small_pods(Random(seed)) for seed in seeds]
+    pods = [step["create"] for document in documents for step in document["steps"] if "create" in step]
+    total = sum(len(pod["containers"]) + len(pod.get("initContainers", ())) for pod in pods)
+    equal = [one for document in documents for one in compare_with_the_kep(document, has_groups)]
+    assert len(equal) > 0.75 * total
+    assert sum(one["decidedBy"] == "score" for one in equal) > 0.25 * total
+
+
+@with_and_without_memory
+@settings(max_examples=examples(60))
+@given(scenarios())
+def test_pods_that_hardly_fit_also_get_the_cpus_and_memory_of_a_kubelet_with_the_kep(has_groups, document):
+    compare_with_the_kep(document, has_groups)
 
 
 @settings(max_examples=examples(60))
@@ -170,6 +198,38 @@ def test_a_vf_and_a_gpu_in_different_containers_follow_the_scores_of_the_cpus(or
     assert memory_nodes(busy, with_devices, pod, goal=goal, weights="cpu=10") == [numa] * 2
 
 
+def cpus_and_memory(memory, *pods, **placement):
+    steps = [{"create": {"name": f"p{n}", "containers": pod}} for n, pod in enumerate(pods)]
+    placement = RECIPE | {"nri": {"mode": "exclusive", "memory": memory}} | placement
+    last = played({"node": SERVER, "placement": placement, "steps": steps})[-1]["containers"][-1]
+    return (
+        last["cpus"],
+        [block["numa"] for block in last["memory"]],
+        last.get("memoryBound", bool(last["memory"])),
+    )
+
+
+@pytest.mark.parametrize(
+    ("memory", "expected"),
+    [(False, ("3-4", [], False)), (True, ("33-34", [[1]], True)), ("prefer", ("33-34", [[1]], False))],
+)
+def test_prefer_places_a_pod_as_true_does_and_binds_nothing(memory, expected):
+    assert cpus_and_memory(memory, *[[container(cpu=2, memory="40Gi")]] * 2, goal="pack") == expected
+
+
+@pytest.mark.parametrize(("devices", "pods", "numa"), [({}, 1, []), ({VF: 1}, 2, [[0]]), ({VF: 1}, 3, [])])
+def test_prefer_counts_a_container_with_shared_cpus_only_if_it_runs_beside_its_devices(devices, pods, numa):
+    shared = [container(cpu="12500m", **devices)]
+    assert cpus_and_memory("prefer", *[shared] * pods, goal="pack") == ("", numa, False)
+
+
+@pytest.mark.parametrize("memory", [True, "prefer"])
+def test_the_next_container_avoids_the_numa_node_that_its_pods_large_container_fills(memory):
+    pod = [container(name="train", cpu=8, memory="80Gi", **{GPU: 4}), container(cpu=2, memory="24Gi")]
+    found = cpus_and_memory(memory, [container(cpu=2, **{GPU: 1})], pod, scope="container")
+    assert found[:2] == ("3-4", [[0]])
+
+
 def test_a_strict_policy_refuses_pods_with_devices_only():
     steps = played(scenario(container(cpu=4, **{"x/vf": 1}), container(cpu=4), policy="single-numa-node"))
     assert [step["admitted"] for step in steps] == [False, True]
@@ -183,6 +243,14 @@ def test_a_kubelet_with_managers_of_its_own_is_refused():
     }
     with pytest.raises(ScenarioError, match="remove topologyManagerPolicy, cpuManagerPolicy"):
         simulate(parse(document))
+
+
+@pytest.mark.parametrize(("memory", "cell"), [(True, "1 GiB"), ("prefer", "1 GiB (not bound)")])
+def test_simulate_says_whether_memory_is_bound(memory, cell, tmp_path):
+    file, out = tmp_path / "s.json", io.StringIO()
+    file.write_text(json.dumps(scenario(container(cpu=2), nri={"memory": memory}) | {"node": SERVER}))
+    assert main(["simulate", str(file)], Console(out=out, err=io.StringIO(), env={})) == 0
+    assert out.getvalue().splitlines()[1].endswith(cell)
 
 
 def test_explain_shows_a_whole_plan(tmp_path):

@@ -329,9 +329,8 @@ class State(Endpoint, frozen=True):
             weights = parse_kubelet_weights(self.kubelet_weights)
             scoring = PolicyOptions(strategy=self.kubelet_strategy, weights=weights)
         return replace(
-            view,
+            view.under_nri() if self.nri else view,
             policy=AlignmentPolicy(self.policy, self.scope, scoring=scoring) if self.policy else None,
-            nri=self.nri,
             kubelet_minor=self.kubelet_minor,
             cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus, self.kubelet_minor),
             machine_memory=dict(machine),

@@ -225,6 +225,11 @@ def _without_effect(config: Config, top: Section) -> Iterator[str]:
         ),
         (not config.gate.service_account, "without the gate", ["gate.marker"]),
         (config.nri.mode is NriMode.OFF, "without nri.mode", ["nri.memory", "nri.socket"]),
+        (
+            config.nri.mode is NriMode.FOLLOW and not config.nri.uses_memory,
+            "with the value prefer under nri.mode: follow",
+            ["nri.memory"],
+        ),
         (not config.relay.attach, "without relay.attach", ["relay.exclude"]),
         (not exclusive, "without nri.mode: exclusive", ["nri.requireExclusiveCPUs"]),
         (

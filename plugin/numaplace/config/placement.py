@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from numaplace.config.schema import Config, SteeringMode
+from numaplace.config.schema import PREFER, Config, SteeringMode
 from numaplace.config.yamlfile.kinds import HIGHEST_CPU
 from numaplace.config.yamlfile.names import parse_cpu_list
 from numaplace.core.model.names import Chooser, ResourceName
@@ -28,7 +28,8 @@ def placement_settings(config: Config) -> PlacementSettings:
         deadline_seconds=config.deadline_seconds,
         policy=config.placement.policy,
         scope=config.placement.scope,
-        pin_memory=nri.memory,
+        pin_memory=bool(nri.memory),
+        unbound_memory=nri.memory == PREFER,
         reserved_cpus=parse_cpu_list(nri.reserved_cpus, highest=HIGHEST_CPU),
         cpu_options=nri.policy_options,
         shared_min=nri.shared_min,

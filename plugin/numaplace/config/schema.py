@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from enum import StrEnum
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final, Literal
 
 import msgspec
 
@@ -22,6 +22,7 @@ from numaplace.config.yamlfile.kinds import (
     CPU_LIST,
     MAX_SOCKET_PATH_BYTES,
     Kind,
+    bool_or,
     choice,
     integer,
     matching,
@@ -259,6 +260,10 @@ class PlacementConfig(msgspec.Struct, frozen=True, kw_only=True):
     ] = msgspec.field(default=(), name="podOverrides")
 
 
+PREFER: Final = "prefer"
+"""The value of ``nri.memory`` with which memory counts in the placement, but is not bound."""
+
+
 class NriConfig(msgspec.Struct, frozen=True, kw_only=True):
     """numaplace as a plugin of the container runtime (NRI), which pins containers."""
 
@@ -273,7 +278,11 @@ class NriConfig(msgspec.Struct, frozen=True, kw_only=True):
         "/var/run/nri/nri.sock"
     )
     memory: Annotated[
-        bool, Leaf(BOOL, "whether a pinned container's memory is bound to its NUMA nodes, if it fits")
+        bool | Literal["prefer"],
+        Leaf(
+            bool_or(PREFER),
+            "whether a pinned container's memory is bound to its NUMA nodes, or only counted there",
+        ),
     ] = False
     reserved_cpus: Annotated[
         str, Leaf(CPU_LIST, "CPUs that are never assigned exclusively; the kubelet's reservation if empty")
@@ -287,6 +296,11 @@ class NriConfig(msgspec.Struct, frozen=True, kw_only=True):
     require_exclusive_cpus: Annotated[
         bool, Leaf(BOOL, "whether a container that gets no exclusive CPUs fails instead of sharing")
     ] = msgspec.field(default=False, name="requireExclusiveCPUs")
+
+    @property
+    def uses_memory(self) -> bool:
+        """Whether the mode needs the NUMA nodes' memory. ``follow`` can only bind it."""
+        return self.mode is NriMode.EXCLUSIVE if self.memory == PREFER else self.memory
 
 
 class HeadroomConfig(msgspec.Struct, frozen=True, kw_only=True):

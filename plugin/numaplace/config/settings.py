@@ -10,7 +10,6 @@ from functools import cache
 from numaplace.config.fields import leaves
 from numaplace.config.schema import Config
 from numaplace.config.yamlfile.document import Node, Scalar, Section, is_null
-from numaplace.config.yamlfile.kinds import BOOL
 from numaplace.config.yamlfile.readers import Leaf, did_you_mean
 
 ENV_PREFIX = "NUMAPLACE_"
@@ -67,7 +66,7 @@ def settings() -> tuple[Setting, ...]:
         default = None if field.required else "" if field.default is None else reader.show(field.default)
         setting = Setting(key, reader.help, reader.allowed, default)
         if reader.scalar and "[]" not in key:
-            is_bool = isinstance(reader, Leaf) and reader.kind is BOOL
+            is_bool = isinstance(reader, Leaf) and reader.kind.is_switch
             setting = replace(setting, flag=flag_of(key), env=env_of(key), is_bool=is_bool)
         found.append(setting)
     return tuple(found)

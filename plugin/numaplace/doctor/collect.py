@@ -138,7 +138,7 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         scans=scans,
         daemon=daemon,
         limits=_limits(options),
-        machine=read_machine(sysfs, roots.procfs, memory=config.nri.memory)
+        machine=read_machine(sysfs, roots.procfs, memory=config.nri.uses_memory)
         if config.nri.mode is not NriMode.OFF
         else None,
         nri_socket=kind_of(config.nri.socket),

@@ -190,7 +190,7 @@ def free_gib(*blocks):
 
 def test_the_free_memory_does_not_depend_on_the_order_of_the_holdings():
     blocks = (20, (0, 2)), (20, (0, 1))
-    assert free_gib(*blocks) == free_gib(*reversed(blocks)) == [0, 32, 24]
+    assert free_gib(*blocks) == free_gib(*reversed(blocks)) == [12, 22, 22]
 
 
 def test_a_container_that_outgrows_its_numa_node_takes_nothing_from_another():

@@ -7,7 +7,9 @@ from dataclasses import replace
 import pytest
 from allocation_node import GPU, allocator, container, gpus, pod
 from numaplace.core.managers.admission import Scope
+from numaplace.core.managers.memory.policies import NoneMemoryPolicy
 from numaplace.core.model.pod import ContainerKind
+from numaplace.core.pinning.allocator import NO_MEMORY
 from numaplace.core.pinning.devices import UNATTRIBUTED
 from numaplace.core.pinning.ledger import EMPTY
 from numaplace.core.pinning.lifecycle import assign, fits_reservation, reserve
@@ -74,3 +76,11 @@ def test_a_reservation_replaces_a_plan_only_if_it_fits(reserved_cpus, cpus, mask
     node = allocator()
     ledger = reserved(node, pod("a", cpu=reserved_cpus, gpu=1), "main", {}).ledger
     assert fits_reservation(node, ledger, pod("a", cpu=cpus, gpu=1), "main", masks={"main": mask}) == fits
+
+
+def test_with_scope_pod_the_cpus_join_the_device_of_an_init_container_that_shares_cpus():
+    node = replace(allocator(scope=Scope.POD), memory=NoneMemoryPolicy(NO_MEMORY))
+    load = replace(container("load", cpu=0.5, gpu=1), kind=ContainerKind.INIT)
+    spec, held = replace(pod("a"), init_containers=(load,)), {"load": {GPU: frozenset({"gpu-1-0"})}}
+    ledger, _ = assign(node, EMPTY, spec, "main", devices=gpus("gpu-1-0"), held=held)
+    assert ledger.of("a", "main").cpus == {10, 11}

@@ -84,7 +84,7 @@ def _created(step: Created, *, colour: bool) -> Iterator[Row]:
             "yes",
             paint(ranges(touched), YELLOW, colour=colour and len(touched) > 1) or NOTHING,
             ranges(container.cpus) or NOTHING,
-            sizes(container.memory),
+            sizes(container.memory) + (" (not bound)" if container.unbound_memory else ""),
         )
         details = [f"{name}: {' '.join(held.ids)}" for name, held in container.devices.items()]
         yield cells, "\n".join((*details, *_why_of(step, container)))

@@ -30,6 +30,7 @@ class Kind(Generic[T]):
       only the syntax that Python, ECMA 262 and RE2 share.
     - With ``quoted``, a value that YAML reads as a number or boolean is rejected. Tools that rewrite the
       file, such as Helm, could change an unquoted value, for example from ``1.40`` to ``1.4``.
+    - With ``is_switch``, the setting's flag without a value means true.
     """
 
     allowed: str
@@ -37,6 +38,7 @@ class Kind(Generic[T]):
     show: Callable[[Any], str] = str
     schema: Mapping[str, Any] = field(default_factory=lambda: {"type": "string"})
     quoted: bool = False
+    is_switch: bool = False
 
 
 HIGHEST_CPU = 65535
@@ -54,7 +56,18 @@ def _show_bool(value: object) -> str:
     return "true" if value else "false"
 
 
-BOOL = Kind("true or false", _parse_bool, _show_bool, {"type": "boolean"})
+BOOL = Kind("true or false", _parse_bool, _show_bool, {"type": "boolean"}, is_switch=True)
+
+
+def bool_or(word: str) -> Kind[bool | str]:
+    """Return the ``Kind`` for a switch with a third position."""
+    return Kind(
+        f"true, false, {word}",
+        lambda text: word if text == word else _parse_bool(text),
+        lambda value: word if value == word else _show_bool(value),
+        {"enum": [True, False, word]},
+        is_switch=True,
+    )
 
 
 def integer(lowest: int, highest: int) -> Kind[int]:

@@ -126,7 +126,7 @@ def allocator_for(
     limits: HostLimits = NO_LIMITS,
     reserved_millicores: int = 0,
 ) -> Allocator:
-    """Return the allocator of a node. Without ``memory``, no container's memory is bound to NUMA nodes.
+    """Return the allocator of a node. Without ``memory``, no container's memory is counted or bound.
 
     ``reserved_millicores`` is the kubelet's reservation, which applies if the settings name no reserved CPUs.
     Only the memory of NUMA nodes with CPUs is assigned.

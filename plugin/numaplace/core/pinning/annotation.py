@@ -24,7 +24,7 @@ def to_annotation(holding: Holding, why: str = "") -> str:
     """Return the value of ``ANNOTATION``, which is a JSON object.
 
     ``cpus`` lists the exclusive CPUs, and is empty for a container in the shared pool. ``memory`` lists the
-    bound memory blocks, and ``why`` is an optional explanation of the placement. ``foreign`` marks a
+    memory blocks, bound or not, and ``why`` is an optional explanation of the placement. ``foreign`` marks a
     container whose cpuset another component had already set when the runtime called numaplace.
     """
     document: dict[str, Any] = {"cpus": cpu_list(holding.cpu_bits)}

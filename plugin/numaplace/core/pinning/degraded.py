@@ -33,7 +33,7 @@ class Degraded(StrEnum):
     OVERLAP = "overlap"
     """Its exclusive CPUs are reserved by the current settings, or are in a cpuset of another component."""
     MEMORY = "memory"
-    """Its memory is not bound despite ``nri.memory``, although its pod does not need all NUMA nodes."""
+    """Its memory is not bound despite ``nri.memory: true``, although its pod does not need all NUMA nodes."""
 
 
 def needs_all_memory_nodes(allocator: Allocator, pod: Pod) -> bool:

@@ -135,6 +135,13 @@ class PlannedDevices(DeviceProvider):
         names = leading_resources(located, {name: known[name].kind for name in located})
         return sum((counts[name] for name in names), Counter())
 
+    def has_located(self, container: Container) -> bool:
+        """Return whether the container has devices on NUMA nodes, or requests a resource that has some."""
+        requested = (known for name, known in self._requested.items() if container.limits.get(name))
+        return any(one.nodes for known in requested for one in known.devices.values()) or bool(
+            self.leaders(container)
+        )
+
     def container_hints(self, pod: Pod, container: Container) -> Hints:
         return {**super().container_hints(pod, container), **self._fixed_hints([container])}
 

@@ -15,11 +15,11 @@ from operator import or_
 from numaplace.core.managers.cpu.bits import cpus_of
 from numaplace.core.managers.cpu.state import ContainerKey, CpuState
 from numaplace.core.managers.memory.static import MemoryState
-from numaplace.core.model.mask import mask_of
-from numaplace.core.model.names import ResourceName
+from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.pod import PodUid
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.pinning.allocator import Allocator
+from numaplace.core.state.first_touch import first_touch
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,17 +27,19 @@ class Holding:
     """The exclusive CPUs and the memory of one container.
 
     - ``cpu_bits`` is a bit mask of CPUs. If it is 0, the container runs in the shared pool.
-    - ``memory`` is empty if the container's memory may come from any NUMA node.
+    - ``memory`` is empty if the container's memory is neither bound nor counted on any NUMA node.
     - ``created`` is true once the runtime has created the container. Until then, the holding is only planned
       (``lifecycle``).
     - ``foreign`` is true if another component has set the CPUs. numaplace neither changes them, nor assigns
       them to another container.
+    - ``beside_mask`` has the NUMA nodes of its devices, if it runs only on the shared CPUs there.
     """
 
     cpu_bits: int = 0
     memory: tuple[MemoryBlock, ...] = ()
     created: bool = False
     foreign: bool = False
+    beside_mask: int = 0
 
     @property
     def cpus(self) -> frozenset[int]:
@@ -45,7 +47,7 @@ class Holding:
 
     @property
     def memory_nodes(self) -> tuple[int, ...]:
-        """The NUMA nodes for ``cpuset.mems``; empty if the memory is not bound."""
+        """The NUMA nodes on which the memory counts. See ``bound_nodes`` for ``cpuset.mems``."""
         return tuple(sorted({node for block in self.memory for node in block.nodes}))
 
 
@@ -89,9 +91,7 @@ class Ledger:
         return Ledger(
             {
                 **self.holdings,
-                (pod, container): Holding(
-                    holding.cpu_bits, holding.memory, created=True, foreign=holding.foreign
-                ),
+                (pod, container): replace(holding, created=True),
             },
             {one: since for one, since in self.planned_at.items() if one != pod},
         )
@@ -138,27 +138,29 @@ def cpu_state(allocator: Allocator, ledger: Ledger) -> CpuState:
 
 
 def memory_state(allocator: Allocator, ledger: Ledger) -> MemoryState:
-    """Return the memory manager's state.
-
-    Blocks on fewer NUMA nodes are assigned first, so that the result does not depend on the order of the
-    holdings.
-
-    A block fills its NUMA nodes in ascending order. So if blocks overlap, one can take the bytes that another
-    needs: a block on NUMA nodes 0 and 1 fills node 0, although a block on 0 and 2 does not fit on 2 alone.
-    The first block really is on node 1 then, so the second one's excess counts there.
-    """
+    """Return the memory manager's state. Memory on several NUMA nodes counts beside its container's CPUs."""
     state = allocator.memory.initial_state()
     machine = state.machine
     assigned = {key: one.memory for key, one in ledger.holdings.items() if one.memory}
     if not assigned:
         return state
-    sizes: dict[tuple[tuple[int, ...], ResourceName], int] = {}
-    for held in assigned.values():
-        for block in held:
-            sizes[block.nodes, block.type] = sizes.get((block.nodes, block.type), 0) + block.size_bytes
-    spanned: dict[int, None] = {}
-    for nodes, type_ in sorted(sizes, key=lambda entry: (len(entry[0]), mask_of(entry[0]), entry[1])):
-        machine = machine.assign((*nodes, *spanned), type_, size_bytes=sizes[nodes, type_])
-        if len(nodes) > 1:
-            spanned |= dict.fromkeys(nodes)
+    blocks = (
+        (block, _cpus_by_node(allocator, holding) if len(block.nodes) > 1 else {})
+        for holding in ledger.holdings.values()
+        for block in holding.memory
+    )
+    used = first_touch(blocks, lambda type_, node: state.machine.nodes[node].table(type_).allocatable)
+    for (type_, node), size_bytes in used.items():
+        machine = machine.assign((node,), type_, size_bytes=size_bytes)
     return replace(state, machine=machine, assigned=assigned)
+
+
+def _cpus_by_node(allocator: Allocator, holding: Holding) -> Mapping[int, int]:
+    if not holding.cpu_bits:
+        return dict.fromkeys(nodes_of(holding.beside_mask), 1)
+    return {node: (holding.cpu_bits & bits).bit_count() for node, bits in allocator.cpu.topology.numa.items()}
+
+
+def bound_nodes(allocator: Allocator, holding: Holding) -> tuple[int, ...]:
+    """Return the NUMA nodes for ``cpuset.mems``; empty if the container's memory may come from any."""
+    return () if allocator.settings.unbound_memory else holding.memory_nodes

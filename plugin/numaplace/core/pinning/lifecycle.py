@@ -101,20 +101,19 @@ def _with_init_devices(
     """Add the devices of the init containers before this container; also return those that cannot be planned.
 
     During the admission, no init container has run yet, so each still needs its CPUs and memory. But a List
-    does not show an init container's devices. Under the scope ``pod``, any of the pod's devices can stand for
-    them, because all containers get the same NUMA nodes.
+    does not show an init container's devices. They are known if the pod has no others of that resource. Under
+    the scope ``pod``, any of the pod's devices can stand for them, because all containers get one affinity.
     """
-    completed, unlocated = dict(held), set()
+    completed, unlocated, by_pod = dict(held), set(), allocator.settings.scope is Scope.POD
     for name in _finished_before(pod, container):
-        limits, own = named(pod, name).limits, {}
-        for resource in devices.keys() & limits.keys():
-            of_pod = sorted({id_ for ids in held.values() for id_ in ids.get(resource, ())})
-            own[resource] = frozenset(of_pod[: limits[resource]])
-            if len(of_pod) < limits[resource] or (
-                limits[resource] and allocator.settings.scope is not Scope.POD
-            ):
-                unlocated.add(name)
-        completed[name] = {**own, **held.get(name, {})}
+        own = completed[name] = dict(held.get(name, {}))
+        for resource, count in named(pod, name).limits.items():
+            if count and resource in devices and not own.get(resource):
+                of_pod = sorted({id_ for ids in held.values() for id_ in ids.get(resource, ())})
+                if len(of_pod) == count or (by_pod and len(of_pod) > count):
+                    own[resource] = frozenset(of_pod[:count])
+                else:
+                    unlocated.add(name)
     return completed, unlocated
 
 
@@ -163,6 +162,11 @@ def assign(
         skipped = {other.name for other in pod.in_order} - placed - {container}
     else:
         skipped = _finished_before(pod, container)
+        if allocator.settings.scope is Scope.POD:
+            # An init container that holds only devices has decided the NUMA nodes of its pod.
+            skipped = {
+                one for one in skipped if not held.get(one) or is_pinned(allocator, pod, named(pod, one))
+            }
     planned = plan(
         allocator,
         ledger,
@@ -224,13 +228,16 @@ def rerun_init(
     return ledger.with_holding((pod.uid, container), Holding(borrowed, memory, created=True))
 
 
-def without_finished(ledger: Ledger, pod: Pod, existing: Collection[str]) -> tuple[Ledger, Pod]:
-    """Remove the init containers that precede an ``existing`` container from the ledger and from the pod.
+def without_finished(
+    allocator: Allocator, ledger: Ledger, pod: Pod, existing: Collection[str]
+) -> tuple[Ledger, Pod]:
+    """Remove the pinned init containers that precede an ``existing`` container from the ledger and pod.
 
     They may have run while numaplace was not connected, so that no event would ever release their CPUs.
     """
     last = next((one.name for one in reversed(pod.in_order) if one.name in existing), None)
-    finished = _finished_before(pod, last).difference(existing) if last else set()
+    earlier = _finished_before(pod, last).difference(existing) if last else set()
+    finished = [name for name in earlier if is_pinned(allocator, pod, named(pod, name))]
     holders = [(pod.uid, name) for name in finished if ledger.of(pod.uid, name)]
     return ledger.without(holders), _without(pod, finished)
 

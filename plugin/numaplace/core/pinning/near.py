@@ -1,10 +1,9 @@
-"""Takes a container's exclusive CPUs and memory from the NUMA nodes of its leading devices.
+"""Takes a container's exclusive CPUs from the NUMA nodes of its leading devices.
 
 The *leading* devices are the container's GPUs, or all its devices if it has no GPU. The CPUs are divided
 among these devices, and each device's share comes from that device's NUMA node. If those NUMA nodes have too
-few free CPUs, the missing CPUs come from the nearest other NUMA nodes. numaplace's ports of the kubelet's
-managers (``core.managers``) then choose the CPUs within each NUMA node, and take the memory from the CPUs'
-NUMA nodes.
+few free CPUs, the missing CPUs come from the nearest other NUMA nodes. numaplace's port of the kubelet's
+CPU manager (``core.managers``) then chooses the CPUs within each NUMA node.
 """
 
 from __future__ import annotations
@@ -16,8 +15,6 @@ from dataclasses import replace
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.kubelet import StatefulProvider
-from numaplace.core.managers.memory.static import MemoryState
-from numaplace.core.model.mask import mask_of
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import PlannedDevices
@@ -115,28 +112,6 @@ def divide_cpus(
         if not free_counts[node]:
             del free_counts[node]
     return taken - held
-
-
-class NearMemory(StatefulProvider[MemoryState]):
-    """The memory manager for ``core.pinning.plan``.
-
-    It takes a container's memory from the NUMA nodes of the container's exclusive CPUs. If the container has
-    no exclusive CPUs, it uses the NUMA nodes of the leading devices.
-    """
-
-    def __init__(
-        self, allocator: Allocator, devices: PlannedDevices, cpus: StatefulProvider[CpuState]
-    ) -> None:
-        super().__init__(allocator.memory)
-        self._allocator, self._devices, self._cpus = allocator, devices, cpus
-
-    def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
-        if self.state.machine.nodes and (leaders := self._devices.leaders(container)):
-            cpus = self._cpus.state.assigned_bits.get((pod.uid, container.name), 0)
-            mask = self._allocator.mask_of_cpus(cpus) or mask_of(leaders)
-            if mask != affinity.mask:
-                affinity = Hint(mask, preferred=False)
-        super().allocate(pod, container, affinity)
 
 
 def usable_cpus(allocator: Allocator, bits: int) -> int:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from numaplace.core.managers.cpu.bits import cpu_list
 from numaplace.core.pinning.allocator import Allocator
-from numaplace.core.pinning.ledger import Holding
+from numaplace.core.pinning.ledger import Holding, bound_nodes
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,4 +27,4 @@ def pinning_of(allocator: Allocator, holding: Holding | None, *, pool: str) -> P
         return Pinning(pool)
     if holding.foreign:
         return None
-    return Pinning(cpu_list(holding.cpu_bits) or pool, allocator.mems(holding.memory_nodes))
+    return Pinning(cpu_list(holding.cpu_bits) or pool, allocator.mems(bound_nodes(allocator, holding)))

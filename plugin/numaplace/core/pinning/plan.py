@@ -5,7 +5,8 @@ strategy and weights of KEP-6007. Under the policy ``best-effort``, it differs f
 
 - A failed allocation does not reject the pod. A container that cannot get exclusive CPUs runs in the shared
   pool, and a container whose memory cannot be bound may use the memory of all NUMA nodes.
-- CPUs and memory follow the devices instead of the merged topology hint (``core.pinning.near``).
+- CPUs and memory follow the devices instead of the merged topology hint (the modules ``near`` and
+  ``memory``).
 
 The *ledger* records each container's *holding*: its exclusive CPUs and its memory (see the module
 ``ledger``).
@@ -20,13 +21,13 @@ from functools import partial
 from numaplace.core.managers.admission import Decision, HintProvider, Hints, Outcome, admit
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.kubelet import StatefulProvider
-from numaplace.core.managers.memory.static import MemoryState
 from numaplace.core.model.names import CPU, IdsByResource, ResourceName
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices, PlannedDevices
-from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
-from numaplace.core.pinning.near import NearCpus, NearMemory
+from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state
+from numaplace.core.pinning.memory import NearMemory
+from numaplace.core.pinning.near import NearCpus
 from numaplace.core.prediction.rejection import rejection_text
 from numaplace.core.topology_manager.compare import best_of, criteria_for
 from numaplace.core.topology_manager.fast_merge import DEFAULT_LIMITS, Limits
@@ -215,7 +216,6 @@ class _Admission:
         self._ledger, self._pod = ledger, pod
         self._lacking: dict[str, list[str]] = {}
         self._cpu: StatefulProvider[CpuState] = StatefulProvider(allocator.cpu)
-        self._memory: StatefulProvider[MemoryState] = StatefulProvider(allocator.memory)
         self._devices: PlannedDevices | None = None
         lacking = self._lacking if policy is PolicyName.BEST_EFFORT else None
         managers: list[HintProvider] = [_NoDevices()]
@@ -232,10 +232,14 @@ class _Admission:
             )
             if settings.cpus_follow:
                 self._cpu = NearCpus(allocator, self._devices)
-                self._memory = NearMemory(allocator, self._devices, self._cpu)
         self._cpu.state = cpu_state(allocator, ledger)
-        self._memory.state = memory_state(allocator, ledger)
-        managers += [_Manager(self._cpu, lacking, interrupt), _Manager(self._memory, lacking, interrupt)]
+        self._memory = NearMemory(allocator, ledger, devices=self._devices, cpus=self._cpu)
+        # Memory that is not to be bound is not lacking if it fits nowhere.
+        lacking_memory = {} if settings.unbound_memory and lacking is not None else lacking
+        managers += [
+            _Manager(self._cpu, lacking, interrupt),
+            _Manager(self._memory, lacking_memory, interrupt),
+        ]
 
         def decide(hints: ProvidersHints) -> PolicyResult:
             interrupt()
@@ -281,6 +285,7 @@ class _Admission:
                 self._memory.state.assigned.get((uid, name), ()),
                 created=before.created,
                 foreign=before.foreign,
+                beside_mask=before.beside_mask,
             ),
             devices={resource: frozenset(nodes) for resource, nodes in held.items()},
             lacking=tuple(self._lacking.get(name, ())),

@@ -2,8 +2,8 @@
 
 The pod's spec decides how many exclusive CPUs a container is entitled to. The container's current cpuset
 decides which CPUs it keeps. numaplace's annotation on the container is used only where the cpuset is
-ambiguous, for example if two containers have the same CPUs. The module ``ledger`` defines the terms *ledger*
-and *holding*.
+ambiguous, for example if two containers have the same CPUs, or if memory is not bound. The module ``ledger``
+defines the terms *ledger* and *holding*.
 """
 
 from __future__ import annotations
@@ -140,6 +140,8 @@ def _is_own(allocator: Allocator, container: RunningContainer, pools: set[int]) 
 
 def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBlock, ...]:
     machine = allocator.memory.initial_state().machine
+    if allocator.settings.unbound_memory:
+        return _annotated_memory(container, machine.nodes.keys())
     nodes = tuple(sorted(container.memory_nodes.difference(allocator.gpu_memory_nodes)))
     if not nodes or not machine.nodes.keys() >= set(nodes):
         return ()
@@ -149,3 +151,11 @@ def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBl
     if not is_bound or not machine.satisfies(mask_of(nodes), container.memory_bytes):
         return ()
     return tuple(MemoryBlock(type_, size, nodes) for type_, size in container.memory_bytes.items())
+
+
+def _annotated_memory(container: RunningContainer, nodes: Collection[int]) -> tuple[MemoryBlock, ...]:
+    """Return the memory that the container was created with, unless it or the machine has changed since."""
+    annotated = container.annotated or Holding()
+    sizes = {block.type: block.size_bytes for block in annotated.memory}
+    is_current = sizes == container.memory_bytes and set(annotated.memory_nodes).issubset(nodes)
+    return annotated.memory if is_current else ()

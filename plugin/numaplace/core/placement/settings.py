@@ -63,10 +63,12 @@ class PlacementSettings:
 
     # The following fields are for NRI's exclusive mode, in which numaplace assigns CPUs and memory.
     # ``cpu_options`` have the same names as the options of the kubelet's static CPU policy. ``shared_min``
-    # CPUs of each NUMA node stay in the shared pool.
+    # CPUs of each NUMA node stay in the shared pool. With ``pin_memory``, memory is planned and counted by
+    # NUMA node. Containers are also bound to it, unless ``unbound_memory`` is set (``nri.memory: prefer``).
     policy: PolicyName = PolicyName.BEST_EFFORT
     scope: Scope = Scope.CONTAINER
     pin_memory: bool = False
+    unbound_memory: bool = False
     reserved_cpus: frozenset[int] = frozenset()
     cpu_options: Mapping[str, str] = field(default_factory=dict)
     shared_min: int | None = None

@@ -207,8 +207,14 @@ def _memory_state(snapshot: Snapshot, policy: MemoryPolicy) -> MemoryState:
             raise _UnknownError("containers have memory of NUMA nodes, but no Static memory manager is known")
         return state
     machine = state.machine
-    for block, count in _merged_blocks(held.values()):
-        machine = _with_block(machine, block, count=count)
+    if machine.forms_groups:
+        for block, count in _merged_blocks(held.values()):
+            machine = _with_block(machine, block, count=count)
+    else:
+        # Under NRI, the snapshot has divided each block among its NUMA nodes (``core.state.first_touch``).
+        for block in policy.allocatable():
+            used = snapshot.usage(block.type, mask_of(block.nodes)).allocated
+            machine = machine.assign(block.nodes, block.type, size_bytes=used)
     _check_capacity(snapshot, policy)
     return MemoryState(machine, held)
 

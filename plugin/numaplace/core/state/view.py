@@ -14,11 +14,12 @@ from dataclasses import dataclass, field, replace
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.model.device import Device
-from numaplace.core.model.located import LocatedResources, locate
+from numaplace.core.model.located import LocatedResources, kinds_of, locate
 from numaplace.core.model.names import CPU, Amounts, DeviceId, IdsByResource, PodKey, ResourceName, is_memory
 from numaplace.core.model.podresources import Allocatable, ContainerUse, PodUse
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.claims import Claims
+from numaplace.core.state.first_touch import with_first_touch
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.snapshot import ContributionCache, Snapshot, build_snapshot
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
@@ -145,7 +146,7 @@ class NodeView:
         own, other = self.snapshot, nri.snapshot
         tallies = {name: tally for name, tally in own.tallies.items() if name in own.device_states}
         tallies |= {name: tally for name, tally in other.tallies.items() if name == CPU or is_memory(name)}
-        return replace(
+        joined = replace(
             self,
             snapshot=replace(
                 own,
@@ -156,9 +157,13 @@ class NodeView:
             allocatable=replace(self.allocatable, cpus=nri.allocatable.cpus, memory=nri.allocatable.memory),
             policy=nri.policy,
             cpu_policy=nri.cpu_policy,
-            nri=True,
             kubelet_minor=0,
         )
+        return joined.under_nri()
+
+    def under_nri(self) -> NodeView:
+        """Return the view of a node on which numaplace has assigned the CPUs and memory of these pods."""
+        return replace(self, nri=True, snapshot=with_first_touch(self.snapshot, kinds_of(self.located)))
 
     def with_claims(self, claims: Claims) -> NodeView:
         """Add the DRA devices and the containers that have claimed them.
@@ -182,7 +187,7 @@ class NodeView:
         if not pods:
             return self.snapshot
         remaining = [pod for pod in self.pods if pod.key not in pods]
-        return build_snapshot(
+        snapshot = build_snapshot(
             topology=self.topology,
             allocatable=self.allocatable,
             pods=remaining,
@@ -193,6 +198,7 @@ class NodeView:
             # in the next call.
             cache=self._cache if remaining else None,
         )
+        return with_first_touch(snapshot, kinds_of(self.located)) if self.nri else snapshot
 
 
 def _joined_pods(listed: Iterable[PodUse], pinned: Iterable[PodUse]) -> Iterator[PodUse]:

@@ -136,6 +136,7 @@ def _container(container: ContainerResult) -> dict[str, Any]:
             for resource, held in container.devices.items()
         },
         "pairs": pairs_document(container.pairs),
+        **({"memoryBound": False} if container.unbound_memory else {}),
         **({"lacking": list(container.lacking)} if container.lacking else {}),
         **({"variables": dict(container.variables)} if container.variables else {}),
     }

@@ -10,14 +10,18 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR, Decision
-from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.managers.cpu.state import ContainerKey
+from numaplace.core.model.names import CPU, DeviceId, IdsByResource, ResourceName
+from numaplace.core.model.pairs import leading_resources
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, ResourceDevices
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
 from numaplace.core.pinning.lifecycle import assign, is_pinned, mask_for_devices, needs_plan, reserve
+from numaplace.core.pinning.memory import with_memory_beside_cpus
 from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan
+from numaplace.core.pinning.shared import Follower, shared_beside
 from numaplace.simulate.plugins.choice import Vendors
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.preferred import PreferredPlugin
@@ -30,8 +34,10 @@ class PinningPlugin(PreferredPlugin):
 
     def __init__(self, allocator: Allocator, vendors: Vendors, *, foreign: Collection[ResourceName]) -> None:
         super().__init__(allocator.settings, vendors, foreign=foreign)
+        self.unbound_memory = allocator.settings.unbound_memory
         self._allocator = allocator
         self._ledger = Ledger()
+        self._followers: dict[ContainerKey, Follower] = {}
 
     def take_over(self, node: SimulatedNode) -> None:
         """Record the exclusive CPUs and the memory of the running containers."""
@@ -80,11 +86,20 @@ class PinningPlugin(PreferredPlugin):
         devices, held = self._devices(node, pod), node.devices_of(pod)
         plans: dict[str, ContainerPlan] = {}
         for container in pod.in_order:
+            key = pod.uid, container.name
+            if masks := _leading_masks(devices, held.get(container.name, {})):
+                self._followers[key] = masks, container.requests.get(CPU, 0)
             if is_pinned(self._allocator, pod, container):
                 self._ledger, planned = assign(
                     self._allocator, self._ledger, pod, container.name, devices=devices, held=held
                 )
                 plans |= {name: plan_ for name, plan_ in planned.items() if name not in plans}
+                beside = shared_beside(self._allocator, self._ledger, self._followers)
+                self._ledger = with_memory_beside_cpus(
+                    self._allocator, self._ledger, pod, container, beside_bits=beside.get(key, 0)
+                )
+            if container.kind is ContainerKind.INIT:
+                self._followers.pop(key, None)
         self._show(node, self._ledger)
         return plans
 
@@ -97,6 +112,7 @@ class PinningPlugin(PreferredPlugin):
 
     def deleted(self, node: SimulatedNode, pod: Pod) -> None:
         self._ledger = self._ledger.released(pod.uid)
+        self._followers = {key: one for key, one in self._followers.items() if key[0] != pod.uid}
         self._show(node, self._ledger)
 
     def uses(self, node: SimulatedNode, planned: PodPlan) -> Iterator[tuple[NodeUse, ...]]:
@@ -137,6 +153,14 @@ class PinningPlugin(PreferredPlugin):
     def _show(self, node: SimulatedNode, ledger: Ledger) -> None:
         node.cpu.state = cpu_state(self._allocator, ledger)
         node.memory.state = memory_state(self._allocator, ledger)
+
+
+def _leading_masks(devices: Devices, held: IdsByResource) -> list[int]:
+    """Return the NUMA mask of each of a container's GPUs, or of all its devices if it has no GPU."""
+    masks = {name: [devices[name].devices[id_].mask for id_ in ids] for name, ids in held.items()}
+    located = [name for name in masks if any(masks[name])]
+    leading = leading_resources(located, {name: devices[name].kind for name in located})
+    return [mask for name in leading for mask in masks[name]]
 
 
 def decisions_of(planned: PodPlan) -> tuple[Decision, ...]:

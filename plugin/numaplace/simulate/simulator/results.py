@@ -48,6 +48,7 @@ class ContainerResult:
     Devices without a known PCI path form no pairs. ``lacking`` names the resources that the container did not
     get, if numaplace assigns CPUs and memory. ``variables`` are its ``NUMAPLACE_GPU_*`` variables.
     ``with_preference`` are the resources whose vendor plugins choose devices even without numaplace.
+    ``unbound_memory`` is true if it has ``memory`` that is only counted (``nri.memory: prefer``).
     """
 
     name: str
@@ -59,6 +60,7 @@ class ContainerResult:
     cpus: frozenset[int] = frozenset()
     cpu_nodes: tuple[int, ...] = ()
     memory: tuple[MemoryBlock, ...] = ()
+    unbound_memory: bool = False
     devices: Mapping[ResourceName, HeldDevices] = field(default_factory=dict)
     placements: Mapping[ResourceName, Placement] = field(default_factory=dict)
     pairs: tuple[Pair, ...] = ()

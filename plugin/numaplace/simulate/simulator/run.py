@@ -218,6 +218,8 @@ class Simulator:
                 # Under NRI the plan of ``core.pinning.lifecycle`` decides. The responses to
                 # GetPreferredAllocation only follow it, so they are not shown.
                 result = replace(result, placements={}, lacking=planned.containers[container.name].lacking)
+            if result.memory and self._pinning is not None:
+                result = replace(result, unbound_memory=self._pinning.unbound_memory)
             yield result
 
     def _container(

@@ -1,6 +1,7 @@
 """The recipe "With NRI instead of a policy" of docs/steering.md, under ordinary events on a node.
 
-The node has two NUMA nodes with 7 assignable CPUs, 32 GiB, 8 VFs and 4 GPUs each.
+The node has two NUMA nodes with 7 assignable CPUs, 32 GiB, 8 VFs and 4 GPUs each. Most tests bind the
+memory, so that the cpusets show where it was planned.
 """
 
 from __future__ import annotations
@@ -11,12 +12,14 @@ from functools import partial
 from itertools import permutations
 from unittest import mock
 
+import msgspec
 import pytest
-from daemon_site import GPU, MACHINE, VF, build_site, pod, until
+from daemon_site import GPU, MACHINE, VF, build_site, fetch, pod, until
 from doubles.runtime import FakeRuntime
 from nri_site import PATIENT_RUNTIME, Node, page
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import Container, Resources
+from numaplace.api.state import State
 from numaplace.core.pinning.annotation import ANNOTATION
 from numaplace.core.pinning.lifecycle import assign
 from numaplace.daemon.features.pinning.exclusive import ExclusiveCpus
@@ -435,3 +438,100 @@ async def test_a_container_whose_creation_timed_out_is_pinned_and_late(node, mon
             pass
         await until(lambda: node.now(unpinned).cpus == "1-2")
         assert await complaints(served) == [("pod", "late")]
+
+
+# Where memory counts. Each NUMA node has 30.4 GiB for containers.
+
+
+async def counted_gib(served):
+    """Return each NUMA node's counted memory, on which the daemon and its clients must agree."""
+    _, text = await fetch(served.node.port, State.PATH)
+    own, clients = (
+        [round(view.snapshot.usage("memory", mask).allocated / GIB, 1) for mask in (0b01, 0b10)]
+        for view in (served.node.services.view(), msgspec.json.decode(text, type=State).view())
+    )
+    assert own == clients
+    return own
+
+
+async def bindings(node, served):
+    """Return the pinned containers' ``cpuset.mems``, each with the NUMA nodes that ``/nri`` reports."""
+    listed = (await page(served))["containers"]
+    return [(node.made(one["pod"], one["container"]).resources.mems, one["memoryNodes"]) for one in listed]
+
+
+@pytest.mark.parametrize("memory", [True, "prefer"])
+@pytest.mark.parametrize("cpus", [2, 1.5])
+async def test_a_pod_that_spans_numa_nodes_is_counted_where_its_cpus_are(node, memory, cpus):
+    async with node.recipe(memory=memory) as served:
+        await node.launch("infer", box("main", 1, {GPU: 1}))
+        await node.admit("train", box("main", cpus, {GPU: 4}, gib=40))
+        await node.create("train")
+        assert await counted_gib(served) == [10.6, 30.4]
+    async with node.recipe(memory=memory) as served:
+        await node.launch("db", box("main", 2, gib=12))
+        assert node.made("db", "main").resources.cpus == "2-3"
+        assert await counted_gib(served) == [22.6, 30.4]
+
+
+async def test_prefer_counts_memory_through_restarts_and_binds_none(node):
+    for name, counted in zip("abc", ([12, 0], [24, 0], [24, 12]), strict=True):
+        async with node.recipe(PACK, memory="prefer") as served:
+            await node.launch(name, box("main", 1, {VF: 1}, gib=12))
+            assert (await counted_gib(served), await complaints(served)) == (counted, [])
+            assert (await bindings(node, served))[-1] == ("", [])
+    assert [node.made(name, "main").resources.cpus for name in "abc"] == ["1", "2", "9"]
+
+
+@pytest.mark.parametrize(("before", "mems"), [(True, "0-1"), (False, "")])
+async def test_the_change_to_prefer_counts_and_unbinds_the_running_containers(node, before, mems):
+    async with node.recipe(memory=before):
+        for name, cpus, gib in (("a", 2, 8), ("b", 1, 4), ("shared", 0.5, 2)):
+            await node.launch(name, box("main", cpus, gib=gib))
+    for _ in range(2):
+        async with node.recipe(memory="prefer") as served:
+            assert await bindings(node, served) == [(mems, [])] * 2
+            assert node.made("shared", "main").resources.mems == mems
+            assert (await counted_gib(served), await complaints(served)) == ([8, 4], [])
+
+
+@pytest.mark.parametrize(
+    ("boxes", "counted"),
+    [
+        pytest.param([box("db", 3.5, gib=8)], [0, 0], id="a fraction of a CPU"),
+        pytest.param([box("db", 15, gib=8)], [0, 0], id="too few exclusive CPUs"),
+        pytest.param([box("db", 3.5, {GPU: 8}, gib=8)], [0, 0], id="devices on all NUMA nodes"),
+        pytest.param([box("db", 8.5, {VF: 1}, gib=8)], [0, 0], id="too large to run beside its device"),
+        pytest.param([box("db", 3.5, {VF: 1}, gib=8)], [8, 0], id="beside its device"),
+        pytest.param([box("cache", 0.5, gib=40), box("db", 2, gib=8)], [8, 0], id="one of two containers"),
+        pytest.param([box("db", 4, {GPU: 8}, gib=8)], [4, 4], id="exclusive CPUs on all NUMA nodes"),
+        pytest.param([box("db", 2, gib=62)], [30.4, 30.4], id="all memory"),
+    ],
+)
+async def test_prefer_counts_no_container_that_runs_on_the_whole_shared_pool(node, boxes, counted):
+    async with node.recipe(memory="prefer") as served:
+        await node.admit("pod", *boxes)
+        await node.create("pod")
+        assert await counted_gib(served) == counted
+        assert len(await bindings(node, served)) == any(counted)
+        assert ("pod", "memory") not in await complaints(served)
+    async with node.recipe(memory="prefer") as served:
+        assert await counted_gib(served) == counted
+
+
+async def test_unbound_memory_follows_a_resize(node):
+    async with node.recipe(memory="prefer"):
+        await node.launch("db", box("main", 2, gib=4))
+    before = [4, 0]
+    for cpus, gib, counted in ((2, 40, [30.4, 9.6]), (1.5, 10, [0, 0]), (2, 10, [10, 0]), (10, 10, [7, 3])):
+        async with node.recipe(memory="prefer") as served:
+            assert await counted_gib(served) == before
+            await node.runtime.update_container(node.made("db", "main").id, limits(box("", cpus, gib=gib)))
+            assert await counted_gib(served) == counted
+        before = counted
+
+
+async def test_prefer_has_no_effect_under_follow(node):
+    async with node.serving("follow", nri={"memory": "prefer"}) as served:
+        await node.launch("pod", box("main", 0.5, {VF: 1}))
+        assert await bindings(node, served) == [("", [])]

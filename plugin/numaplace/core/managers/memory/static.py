@@ -203,7 +203,7 @@ class StaticMemoryPolicy:
 
 
 class NriMemoryPolicy(StaticMemoryPolicy):
-    """The policy with which numaplace itself binds memory. It differs from ``Static`` in two ways.
+    """The policy with which numaplace itself assigns memory. It differs from ``Static`` in two ways.
 
     It may have only some of the machine's NUMA nodes. If an affinity names other NUMA nodes, those are
     ignored.

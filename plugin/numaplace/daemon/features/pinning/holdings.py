@@ -26,7 +26,7 @@ from numaplace.core.model.pod import ContainerKind, PodUid
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.degraded import Degraded, needs_all_memory_nodes, placement_faults
 from numaplace.core.pinning.devices import UNATTRIBUTED
-from numaplace.core.pinning.ledger import EMPTY, Holding, Ledger, cpu_state, shared_bits
+from numaplace.core.pinning.ledger import EMPTY, Holding, Ledger, bound_nodes, cpu_state, shared_bits
 from numaplace.core.pinning.lifecycle import (
     assign,
     assign_cpus,
@@ -39,6 +39,7 @@ from numaplace.core.pinning.lifecycle import (
     reserve,
     without_finished,
 )
+from numaplace.core.pinning.memory import with_memory_beside_cpus
 from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.plan import ContainerPlan, is_decided_by_scores, plan
 from numaplace.core.pinning.resize import resize
@@ -213,7 +214,7 @@ class Holdings:
         If ``may_fail`` is true and the container cannot get its exclusive CPUs, this raises
         ``PodRefusedError`` and leaves the ledger unchanged.
         """
-        self.ledger, _ = without_finished(self.ledger, spec, self.running.of_pod(spec.uid))
+        self.ledger, _ = without_finished(self.allocator, self.ledger, spec, self.running.of_pod(spec.uid))
         before, name = self.ledger, running.name
         holding = before.holdings.get(running.key)
         if holding is not None and holding.foreign:
@@ -228,6 +229,11 @@ class Holdings:
         is_assigned = holding is not None and spec.uid not in before.planned_at
         refused = self._resize(running, spec, device_masks=masks) if is_assigned else ""
         lacking = self._assign(running.pod, spec, name, until_seconds=until_seconds)
+        shares = follows and not self.cpu_bits(running)
+        beside_bits = self.running.beside(self.ledger).get(running.key, 0) if shares else 0
+        self.ledger = with_memory_beside_cpus(
+            self.allocator, self.ledger, spec, named(spec, name), beside_bits=beside_bits
+        )
         holding = self.ledger.holdings[running.key]
         faults = dict(placement_faults(self.allocator, self.ledger, holding, device_mask=union_of(masks)))
         wanted = exclusive_cpus(spec, named(spec, name))
@@ -244,8 +250,9 @@ class Holdings:
             self.ledger = before
             raise PodRefusedError(f"container {name} {clause} (nri.requireExclusiveCPUs is true)")
         running.first_bits = running.first_bits or holding.cpu_bits
-        is_unbound = self.allocator.settings.pin_memory and not holding.memory
-        if is_unbound and not needs_all_memory_nodes(self.allocator, spec):
+        settings = self.allocator.settings
+        lacks_binding = settings.pin_memory and not settings.unbound_memory and not holding.memory
+        if lacks_binding and not needs_all_memory_nodes(self.allocator, spec):
             faults[Degraded.MEMORY] = "takes memory from any NUMA node"
         if lacking:
             self._report.lacks(running.pod, name, lacking)
@@ -354,7 +361,7 @@ class Holdings:
             name,
             cpus_of(bits),
             self.allocator.mask_of_cpus(bits),
-            holding.memory_nodes,
+            bound_nodes(self.allocator, holding),
             exclusive=bool(holding.cpu_bits),
             why=BY_CPU if holding.cpu_bits else shares,
         )
@@ -366,9 +373,12 @@ class Holdings:
         """
         self.lives.holds(pod)
         devices, held = self._devices.for_plan(spec)
+        whole = with_devices(spec, held)
         self.ledger, spec = without_finished(
-            self.ledger, with_devices(spec, held), self.running.of_pod(spec.uid)
+            self.allocator, self.ledger, whole, self.running.of_pod(spec.uid)
         )
+        finished = {one.name for one in whole.init_containers if one not in spec.init_containers}
+        held = {owner: ids for owner, ids in held.items() if owner not in finished}
         try:
             self.ledger, plans = assign(
                 self.allocator,

@@ -43,7 +43,7 @@ async def read_host(config: Config, kubelet: KubeletSettings | None, last: HostS
 
 def _read(config: Config) -> tuple[Machine, bool]:
     with collecting_read_errors() as trouble:
-        machine = read_machine(config.host.sysfs, config.host.procfs, memory=config.nri.memory)
+        machine = read_machine(config.host.sysfs, config.host.procfs, memory=config.nri.uses_memory)
     return machine, not trouble
 
 
