@@ -24,8 +24,9 @@ from numaplace.gate.server import serve
 from numaplace.gate.waiting import MAX_WAITING_PODS
 from numaplace.util.listener import listen_on
 
-from bench.parts import ROOT, Child, cpu_seconds, printed_figures, rss_mib
+from bench.parts import ROOT, Child, printed_figures, rss_mib
 from bench.stats import Row, middle_round, percentile
+from e2e.harness.process import cpu_seconds_of
 from tests.doubles.apiserver import FakeApiServer
 
 NODES = 2000
@@ -167,9 +168,9 @@ async def _load(webhook: _Webhook, *, seconds: int) -> list[float]:
 
 
 async def _cpu_ms_of_a_binding(webhook: _Webhook, pid: int) -> float:
-    before = cpu_seconds(pid)
+    before = cpu_seconds_of(pid)
     bindings = len(await _load(webhook, seconds=ROUND_SECONDS))
-    return 1000 * (cpu_seconds(pid) - before) / bindings
+    return 1000 * (cpu_seconds_of(pid) - before) / bindings
 
 
 @asynccontextmanager

@@ -187,11 +187,3 @@ def watchdog_pss_mib(daemon: int) -> float:
     """Return what the watchdog adds to the PSS of its container: the daemon maps all its files anyway."""
     [pid] = Path(f"/proc/{daemon}/task/{daemon}/children").read_text().split()
     return int(Path(f"/proc/{pid}/smaps_rollup").read_text().partition("\nPss_Anon:")[2].split()[0]) / 1024
-
-
-def cpu_seconds(pid: int) -> float:
-    """Return the CPU time of a process, all threads, user and system.
-
-    The clock id is that of ``clock_getcpuclockid``: ``/proc`` counts in steps of 10 ms.
-    """
-    return time.clock_gettime(~pid << 3 | 2)

@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from bench.machine import Machine, Request
-from bench.parts import Child, Daemon, PodResources, channel, cpu_seconds, rss_mib, watchdog_pss_mib
+from bench.parts import Child, Daemon, PodResources, channel, rss_mib, watchdog_pss_mib
 from bench.stats import Row, middle_round
+from e2e.harness.process import cpu_seconds_of
 from tests.doubles.host import FakeHost
 
 NODES = 4
@@ -77,9 +78,9 @@ def _registered(folder: Path, config: Mapping[str, Any]) -> Iterator[tuple[Daemo
 def _idle(*pids: int) -> list[float]:
     """Return the CPU of each process over the idle time, in percent of one core."""
     started = time.monotonic()
-    before = [cpu_seconds(pid) for pid in pids]
+    before = [cpu_seconds_of(pid) for pid in pids]
     time.sleep(IDLE_SECONDS)
-    after = [cpu_seconds(pid) for pid in pids]
+    after = [cpu_seconds_of(pid) for pid in pids]
     elapsed = time.monotonic() - started
     return [100 * (late - early) / elapsed for early, late in zip(before, after, strict=True)]
 
