@@ -19,13 +19,14 @@ NRI_FOR_CLAIMS = (
 """The remedy for DRA claims. No kubelet policy helps, because the Topology Manager does not see claims."""
 
 
-def aligning_remedy(topology: NumaTopology) -> str:
+def aligning_remedy(topology: NumaTopology | None) -> str:
     """Return the remedy for a node whose kubelet or device plugins assign resources without aligning them.
 
     It names ``best-effort``, because the stricter policies reject pods. It does not suggest numaplace's own
     pinning (``nri.mode``), because that is disabled beside the kubelet's static managers.
+    ``topology`` is ``None`` if the machine is not known.
     """
-    if len(topology.nodes) > DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
+    if topology is not None and len(topology.nodes) > DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
         return (
             f"see {MANY_NUMA_NODES}, because an aligning policy can stop a kubelet with "
             f"{len(topology.nodes)} NUMA nodes"

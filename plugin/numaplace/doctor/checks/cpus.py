@@ -21,7 +21,7 @@ STATIC = "static"
 
 
 def cpus_beside_devices(
-    config: Config, settings: KubeletSettings, topology: NumaTopology
+    config: Config, settings: KubeletSettings, *, topology: NumaTopology
 ) -> Iterator[Finding]:
     """Yield findings if the static CPU manager assigns CPUs without regard to numaplace's devices."""
     if settings.policy != PolicyName.NONE or settings.cpu_policy != STATIC or not config.serves:
@@ -31,7 +31,7 @@ def cpus_beside_devices(
         yield from _uneven(config, topology)
 
 
-def _alignment_finding(config: Config, topology: NumaTopology) -> Finding:
+def _alignment_finding(config: Config, topology: NumaTopology | None) -> Finding:
     seen = (
         "cpuManagerPolicy static under topologyManagerPolicy none: the kubelet chooses CPUs without regard "
         "to devices"
@@ -56,7 +56,7 @@ def _alignment_finding(config: Config, topology: NumaTopology) -> Finding:
     )
 
 
-def _uneven(config: Config, topology: NumaTopology) -> Iterator[Finding]:
+def _uneven(config: Config, topology: NumaTopology | None) -> Iterator[Finding]:
     follows = config.follow_cpus and config.cluster.enabled is not ClusterMode.OFF
     counted = config.weights.of(CPU) > 0
     if not (follows or counted):

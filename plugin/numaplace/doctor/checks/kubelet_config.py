@@ -68,7 +68,7 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
     yield from state_files(facts, machine, accepted=accepted)
     yield from kubelet_strategy(facts, settings)
     if len(facts.topology.nodes_with_cpus) > 1:
-        yield from cpus_beside_devices(facts.config, settings, facts.topology)
+        yield from cpus_beside_devices(facts.config, settings, topology=facts.topology)
 
 
 def _version(facts: Facts) -> Iterator[Finding]:
