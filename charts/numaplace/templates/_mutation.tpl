@@ -47,7 +47,7 @@ name.contains("/")
 {{- end -}}
 
 {{/*
-(list ROOT GUARANTEED) -> whether the container `c` needs the marker, as in numaplace.core.scheduling.marker: it has a
+(list ROOT GUARANTEED) -> whether the container `c` needs the marker, as in numaplace.core.model.marker: it has a
 device, or whole CPUs or hugepages in a Guaranteed pod. GUARANTEED is an expression.
 */}}
 {{- define "numaplace.cel.needsMarker" -}}

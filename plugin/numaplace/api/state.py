@@ -216,7 +216,7 @@ class State(Endpoint, frozen=True):
       or was given, numaplace's node affinity ``pack``. The other replicas are in ``spread_replicas``.
     - ``batch_schedulers`` names the schedulers that have placed or admitted some of the ``pods``: ``KAI``,
       ``Kueue`` or ``Volcano``.
-    - ``opted_out`` are those ``pods`` that are without the marker on purpose (``core.scheduling.marker``).
+    - ``opted_out`` are those ``pods`` that are without the marker on purpose (``core.model.marker``).
     - ``unsteered`` has a phrase for each group of running pods that steering has missed although it is on,
       with their number and the cause.
     - ``claimed`` are the resources of DRA drivers.

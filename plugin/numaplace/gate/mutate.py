@@ -23,11 +23,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
+from numaplace.core.model.marker import needs_marker
 from numaplace.core.model.names import MARKER
 from numaplace.core.scheduling.affinity import PREFERRED, Term, for_pod_spec, preferred_terms
 from numaplace.core.scheduling.choice import ADDED_LABEL, Choice, default_choice, is_replica
 from numaplace.core.scheduling.keys import is_fit_label
-from numaplace.core.scheduling.marker import needs_marker
 from numaplace.core.scheduling.request import request_of
 from numaplace.gate.new_pod import NewPod
 

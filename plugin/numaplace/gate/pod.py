@@ -15,9 +15,9 @@ from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.decode import decode, entries_of, only_keys
 from numaplace.adapters.apiserver.objects import POD, KnownPod
 from numaplace.api.turn import WAIT_LABEL
+from numaplace.core.model.marker import DECLINED, INJECT_LABEL, needed_plugins
 from numaplace.core.scheduling.batch import GANG_METADATA_KEYS, is_in_gang
 from numaplace.core.scheduling.choice import DEFAULT_SCHEDULER
-from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL, needed_plugins
 from numaplace.gate.review import Binding
 from numaplace.util.errors import PeerError, cut
 

@@ -7,9 +7,9 @@ from itertools import product
 
 import pytest
 from numaplace.core.managers.admission import Scope
+from numaplace.core.model.marker import needs_marker
 from numaplace.core.model.names import CPU, MARKER, MEMORY, Strategy
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodOverride, PodUid
-from numaplace.core.scheduling.marker import needs_marker
 from numaplace.core.steering.turn import MAX_CONTAINERS, plan_turn
 from numaplace.core.steering.unmarked import MarkerNeeds, is_injected
 from numaplace.core.topology_manager.options import PolicyName

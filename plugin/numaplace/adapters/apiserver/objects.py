@@ -19,6 +19,7 @@ import msgspec
 
 from numaplace.adapters.apiserver.decode import decode, entries_of, only_keys
 from numaplace.core.managers.admission import is_manager_rejection
+from numaplace.core.model.marker import DECLINED, INJECT_LABEL
 from numaplace.core.model.names import Amounts, PodKey
 from numaplace.core.model.pod import (
     OWNERS_ON_NODE,
@@ -47,7 +48,6 @@ from numaplace.core.scheduling.choice import (
     Choice,
     is_replica,
 )
-from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 
 MAX_RESOURCES_BYTES = 16 * 1024
 """The size limit for the JSON of a container's resources, a pod's resources or its overhead."""

@@ -93,7 +93,7 @@ class Pod:
     - ``annotations`` has only numaplace's own annotations.
     - ``created_seconds`` is Unix time, or 0 if it is not known.
     - ``privileged`` names the privileged containers.
-    - ``declines_marker`` says that the pod has the label ``OPT_OUT`` (``core.scheduling.marker``).
+    - ``declines_marker`` says that the pod has the label ``OPT_OUT`` (``core.model.marker``).
     - ``qos`` is computed once from the containers' CPU and memory, because the managers read it for each
       container. It ignores pod-level resources.
     - ``pod_level_qos`` is the class that those resources give the pod. It is known only for a manifest.

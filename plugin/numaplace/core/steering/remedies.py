@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from numaplace.core.model.marker import INJECT_LABEL
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.scope_advice import POD_SCOPE_ADVICE
-from numaplace.core.scheduling.marker import INJECT_LABEL
 from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.text import turn_clause
 from numaplace.core.steering.turn import MAX_CONTAINERS

@@ -15,6 +15,7 @@ from collections.abc import Collection, Iterator
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.marker import has_opted_out
 from numaplace.core.model.names import (
     MARKER,
     MEMORY,
@@ -30,7 +31,6 @@ from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import managed_part
 from numaplace.core.prediction.request import Request, is_compute
 from numaplace.core.prediction.state import device_groups, located_resources
-from numaplace.core.scheduling.marker import has_opted_out
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.init_containers import deciding_init_container
 from numaplace.core.steering.preconditions import node_refusal, shares_refusal
@@ -135,6 +135,6 @@ def is_left_to_kubelet(pod: Pod, node: KubeletModel) -> bool:
 def is_injected(needs: Collection[ResourceName]) -> bool:
     """Return whether a labelled namespace adds the marker to a pod that needs it for these resources.
 
-    It adds none for memory alone (``core.scheduling.marker``), because each Guaranteed sidecar would get one.
+    It adds none for memory alone (``core.model.marker``), because each Guaranteed sidecar would get one.
     """
     return any(name != MEMORY for name in needs)

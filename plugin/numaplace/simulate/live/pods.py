@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from numaplace.core.managers.devices import natural_order
+from numaplace.core.model.marker import DECLINED, INJECT_LABEL
 from numaplace.core.model.names import CPU, Amounts, ResourceName, is_memory
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.model.podresources import (
@@ -19,7 +20,6 @@ from numaplace.core.model.podresources import (
 from numaplace.core.model.printable import printable_id
 from numaplace.core.model.quantity import binary_text
 from numaplace.core.model.ranges import ranges
-from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 from numaplace.simulate.live.facts import LiveNode
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 

@@ -26,10 +26,10 @@ from numaplace.config.yamlfile.document import (
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kubernetes_fields import POD_SPEC
 from numaplace.config.yamlfile.readers import did_you_mean
+from numaplace.core.model.marker import INJECT_LABEL
 from numaplace.core.model.names import MARKER, PodKey
 from numaplace.core.model.pod import OWNERS_ON_NODE, Pod, PodUid
 from numaplace.core.model.text import listed
-from numaplace.core.scheduling.marker import INJECT_LABEL
 from numaplace.simulate.scenario.not_applied import (
     FOR_PODS,
     MOST_NAMED,

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from numaplace.core.model.marker import needs_marker
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.pod import Container
-from numaplace.core.scheduling.marker import needs_marker
 from numaplace.simulate.scenario.records import Create, Step
 
 

@@ -12,10 +12,10 @@ from numaplace.adapters.kubelet.config.within import CONFIGZ
 from numaplace.config.yamlfile.document import Node, Section, at, is_null, text_at
 from numaplace.config.yamlfile.kubernetes_fields import names
 from numaplace.config.yamlfile.readers import did_you_mean
+from numaplace.core.model.marker import INJECT_LABEL
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.text import listed
-from numaplace.core.scheduling.marker import INJECT_LABEL
 from numaplace.simulate.scenario.records import Machine
 
 MOST_NAMED = 5

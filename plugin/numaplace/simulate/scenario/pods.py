@@ -13,6 +13,7 @@ from numaplace.config.yamlfile.document import Node, Section, at, items_at, text
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import TEXT, choice, matching
 from numaplace.config.yamlfile.kubernetes_fields import CONTAINER, POD_SPEC
+from numaplace.core.model.marker import DECLINED, INJECT_LABEL
 from numaplace.core.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, Amounts, PodKey, ResourceName
 from numaplace.core.model.pod import (
     PREFIX,
@@ -27,7 +28,6 @@ from numaplace.core.model.pod import (
     our_annotations,
     pod_level_qos,
 )
-from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 from numaplace.simulate.scenario.amounts import is_unmanaged, read_amounts
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
 from numaplace.util.errors import Problems

@@ -9,11 +9,11 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
+from numaplace.core.model.marker import INJECT_LABEL, OPT_OUT
 from numaplace.core.model.names import MARKER, ResourceName, Strategy
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.prices import MARKER_PRICE
 from numaplace.core.model.text import listed
-from numaplace.core.scheduling.marker import INJECT_LABEL, OPT_OUT
 from numaplace.core.steering.remedies import marker_remedy
 from numaplace.core.steering.unmarked import is_injected
 from numaplace.simulate.scenario.not_applied import MOST_NAMED

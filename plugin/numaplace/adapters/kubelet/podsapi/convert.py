@@ -15,6 +15,7 @@ from google.protobuf.message import DecodeError
 from numaplace.adapters.kubelet.api import pods_pb2 as pb
 from numaplace.adapters.kubelet.calls import MAX_PODS, parsed, too_large
 from numaplace.adapters.kubelet.entries import has_too_many_fields
+from numaplace.core.model.marker import DECLINED, INJECT_LABEL
 from numaplace.core.model.names import CPU, MEMORY, Amounts
 from numaplace.core.model.pod import (
     ClaimRef,
@@ -29,7 +30,6 @@ from numaplace.core.model.pod import (
     parse_amounts,
 )
 from numaplace.core.model.pod_size import MAX_AMOUNTS, MAX_CONTAINERS, SpecBudget, is_oversized, size_bytes
-from numaplace.core.scheduling.marker import DECLINED, INJECT_LABEL
 from numaplace.util.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")

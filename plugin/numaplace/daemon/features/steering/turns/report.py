@@ -11,13 +11,13 @@ from collections.abc import Callable, Iterator
 from numaplace.adapters.apiserver.events import Note
 from numaplace.api.steering import GateUse, UnsteeredPods
 from numaplace.api.turn import TurnResponse, Verdict
+from numaplace.core.model.marker import OPT_OUT, has_zero_limit
 from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.pod import ContainerKind, Pod, PodUid
 from numaplace.core.model.prices import MARKER_PRICE
 from numaplace.core.placement.text import numa_text
 from numaplace.core.prediction.model import KubeletModel
-from numaplace.core.scheduling.marker import OPT_OUT, has_zero_limit
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.decision import NOTHING_TO_DO, Reason, Refusal, WithoutSteering
 from numaplace.core.steering.queue.value import Entry

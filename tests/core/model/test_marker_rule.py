@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
+from numaplace.core.model.marker import needed_plugins, needs_marker
 from numaplace.core.model.names import CPU, MARKER, MEMORY
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
-from numaplace.core.scheduling.marker import needed_plugins, needs_marker
 
 VF, FUSE, HUGEPAGES = "example.com/vf", "devices.example.com/fuse", "hugepages-1Gi"
 
