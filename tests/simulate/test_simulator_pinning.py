@@ -253,6 +253,22 @@ def test_simulate_says_whether_memory_is_bound(memory, cell, tmp_path):
     assert out.getvalue().splitlines()[1].endswith(cell)
 
 
+@pytest.mark.parametrize(
+    ("scope", "request_line"),
+    [
+        ("pod", "All containers together: 2 CPUs, 1 GiB memory"),
+        ("container", "Container cache: no request that depends on NUMA nodes"),
+    ],
+)
+def test_explain_omits_the_memory_that_prefer_does_not_count(scope, request_line, tmp_path):
+    pod = {"name": "db", "containers": [container(cpu=2), container(name="cache", cpu=3.5, memory="8Gi")]}
+    document = scenario(scope=scope, nri={"memory": "prefer"}) | {"node": SERVER, "steps": [{"create": pod}]}
+    file, out = tmp_path / "s.json", io.StringIO()
+    file.write_text(json.dumps(document))
+    assert main(["explain", str(file)], Console(out=out, err=io.StringIO(), env={})) == 0
+    assert request_line in out.getvalue().splitlines()
+
+
 def test_explain_shows_a_whole_plan(tmp_path):
     pod = {
         "name": "p0",

@@ -7,6 +7,7 @@ the whole shared pool takes unbound memory from every NUMA node, so its memory c
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from numaplace.core.managers.admission import Hints
@@ -23,6 +24,23 @@ from numaplace.core.pinning.devices import PlannedDevices
 from numaplace.core.pinning.ledger import Holding, Ledger, memory_state
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.util.errors import AllocationError
+
+
+def with_counted_memory(allocator: Allocator, pod: Pod, has_devices: Callable[[Container], bool]) -> Pod:
+    """Return the pod without the containers whose memory is unbound, and will count on no NUMA node."""
+    if not allocator.settings.unbound_memory or not is_placed(pod):
+        return pod
+    return replace(
+        pod,
+        containers=tuple(one for one in pod.containers if _may_have_numa_nodes(pod, one, has_devices)),
+        init_containers=tuple(
+            one for one in pod.init_containers if _may_have_numa_nodes(pod, one, has_devices)
+        ),
+    )
+
+
+def _may_have_numa_nodes(pod: Pod, container: Container, has_devices: Callable[[Container], bool]) -> bool:
+    return exclusive_cpus(pod, container) > 0 or has_devices(container)
 
 
 class NearMemory(StatefulProvider[MemoryState]):
@@ -49,13 +67,7 @@ class NearMemory(StatefulProvider[MemoryState]):
         return super().container_hints(pod, container) if self._counts(pod, container) else {}
 
     def pod_hints(self, pod: Pod) -> Hints:
-        if self._is_unbound and is_placed(pod):
-            pod = replace(
-                pod,
-                containers=tuple(one for one in pod.containers if self._counts(pod, one)),
-                init_containers=tuple(one for one in pod.init_containers if self._counts(pod, one)),
-            )
-        return super().pod_hints(pod)
+        return super().pod_hints(with_counted_memory(self._allocator, pod, self._has_devices))
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
         if not self.state.machine.nodes or not self._counts(pod, container):
@@ -71,11 +83,10 @@ class NearMemory(StatefulProvider[MemoryState]):
             self._count_beside_cpus(pod)
 
     def _counts(self, pod: Pod, container: Container) -> bool:
-        return (
-            not self._is_unbound
-            or exclusive_cpus(pod, container) > 0
-            or (self._devices is not None and self._devices.has_located(container))
-        )
+        return not self._is_unbound or _may_have_numa_nodes(pod, container, self._has_devices)
+
+    def _has_devices(self, container: Container) -> bool:
+        return self._devices is not None and self._devices.has_located(container)
 
     def _count_beside_cpus(self, pod: Pod) -> None:
         """Correct the state for the pod's next container. The kubelet's policy fills NUMA 0 first."""

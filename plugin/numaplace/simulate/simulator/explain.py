@@ -14,6 +14,7 @@ from numaplace.core.model.mask import nodes_of, width
 from numaplace.core.model.names import CPU, MEMORY, Amounts, ResourceName, is_memory
 from numaplace.core.model.pod import ContainerKind, Pod
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.pinning.memory import with_counted_memory
 from numaplace.core.pinning.plan import aligned_resources
 from numaplace.core.prediction.model import model_of
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
@@ -157,7 +158,8 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
     if simulator.managers.allocator is not None:
         policy, scope = scenario.placement.policy, scenario.placement.scope
         options = plugin
-    view = replace(view, policy=AlignmentPolicy(policy, scope), nri=simulator.managers.allocator is not None)
+        view = view.under_nri()
+    view = replace(view, policy=AlignmentPolicy(policy, scope))
     model = model_of(view, options)
     if simulator.managers.allocator is None:
         model = replace(model, cpu=simulator.managers.cpu, memory=simulator.managers.memory)
@@ -205,10 +207,13 @@ def _explained(
     managers: Managers,
     policy: PolicyName,
 ) -> DecisionView:
-    options = managers.options
+    options, counted = managers.options, pod
     if managers.allocator is not None:
-        options = managers.allocator.settings.options_for(pod, aligned_resources(decision.hints))
-    view_of = partial(_decision, pod, use=use, topology=managers.topology, policy=policy)
+        located = aligned_resources(decision.hints)
+        options = managers.allocator.settings.options_for(pod, located)
+        counted = with_counted_memory(managers.allocator, pod, lambda one: any(map(one.limits.get, located)))
+    needs = _needs(pod, decision.container, counted=counted)
+    view_of = partial(_decision, pod, needs=needs, use=use, topology=managers.topology, policy=policy)
     steered = next((one for one in created.steering if one.container == decision.container), None)
     if steered is None:
         return view_of(decision, options=options)
@@ -226,6 +231,7 @@ def _decision(
     pod: Pod,
     decision: Decision,
     *,
+    needs: Amounts,
     use: Sequence[NodeUse],
     topology: NumaTopology,
     policy: PolicyName,
@@ -242,7 +248,6 @@ def _decision(
     offers = {resource: hints for provider in decision.hints for resource, hints in provider.items()}
     indifferent = tuple(resource for resource, hints in offers.items() if hints is None)
     hinted = {resource: hints for resource, hints in offers.items() if hints is not None}
-    needs = _needs(pod, decision.container)
     merged = {} if selection is None else {hint.mask or 0: hint for hint in selection.candidates}
     masks = {1 << node.id for node in use} | merged.keys()
     masks |= {hint.mask for hints in hinted.values() for hint in hints if hint.mask}
@@ -292,13 +297,19 @@ def _gives_memory(pod: Pod, use: Sequence[NodeUse]) -> bool:
     return is_placed(pod) and any(one.allocatable.get(MEMORY) for one in use)
 
 
-def _needs(pod: Pod, name: str) -> dict[ResourceName, int]:
-    """Return the CPUs, bytes and devices that the container, or the whole pod, requests from the managers."""
-    for container in pod.in_order:
-        if container.name == name:
-            cpus = exclusive_cpus(pod, container)
-            return {**container.limits, **container_requests(container), CPU: cpus}
-    return {**pod.effective_limits, **pod_requests(pod), CPU: pod_exclusive_cpus(pod)}
+def _needs(pod: Pod, name: str, *, counted: Pod) -> dict[ResourceName, int]:
+    """Return the CPUs, bytes and devices that the container, or the whole pod, requests from the managers.
+
+    ``counted`` is the pod with only the containers whose memory counts.
+    """
+    container = next((one for one in pod.in_order if one.name == name), None)
+    if container is None:
+        limits, cpus = pod.effective_limits, pod_exclusive_cpus(pod)
+        memory = pod_requests(counted, since_1_38=True)
+    else:
+        limits, cpus = container.limits, exclusive_cpus(pod, container)
+        memory = container_requests(container) if container in counted.in_order else {}
+    return {**limits, **dict.fromkeys(filter(is_memory, limits), 0), **memory, CPU: cpus}
 
 
 def _lacks(
