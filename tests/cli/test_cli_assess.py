@@ -560,6 +560,14 @@ def test_nodes_that_are_not_replayed_in_time_are_named(assess):
     assert found["problems"] == [{"node": "gpu-1", "problem": "not replayed in time; --timeout allows more"}]
 
 
+def test_a_node_with_too_many_hints_does_not_prevent_the_other_estimates(assess):
+    epyc = state([pod("db", cpus=range(1, 3))], kubelet=STATIC, policy="best-effort", numa_nodes=17)
+    found = assess({"epyc": epyc, "gpu": state(SCATTERED)}, "-o", "json")
+    assert sorted(bool(group["estimates"]) for group in found["groups"]) == [False, True]
+    [skipped] = found["problems"]
+    assert skipped["problem"].startswith("not replayed: the kubelet's hints for 17 NUMA nodes")
+
+
 def test_a_long_replay_reports_progress_and_stops_within_a_node():
     err, times = io.StringIO(), iter((0, 0, 1, PROGRESS_SECONDS, PROGRESS_SECONDS + 1, 61))
     pace = Pace(Console(out=io.StringIO(), err=err, env={}), clock=lambda: next(times))

@@ -53,8 +53,8 @@ def unpriced(node, function=None, context=None):
     if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
         return  # A docstring.
     if isinstance(node, ast.JoinedStr | ast.Constant):
-        text = ast.unparse(node)
-        if lacks_price(text, "") and lacks_price(text, ast.unparse(context)):
+        text = str(node.value) if isinstance(node, ast.Constant) else ast.unparse(node)
+        if " " in text and lacks_price(text, "") and lacks_price(text, ast.unparse(context)):
             yield function.name if function else "", text
         return
     if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):

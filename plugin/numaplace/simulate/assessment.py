@@ -227,7 +227,7 @@ class ObservedNode:
 def replay(
     node: ObservedNode, kind: NodeKind, *, progress: Callable[[float], None]
 ) -> dict[Setting, Measures]:
-    """Return the measures under each of the kind's settings. Raises ``ScenarioError``.
+    """Return the measures under each of the kind's settings. Raises ``InputError``.
 
     ``progress`` gets the finished share of the work after each pod, and may raise to stop it.
     """

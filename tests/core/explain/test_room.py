@@ -133,7 +133,7 @@ NARROW = pod("narrow", memory=(MemoryBlock(MEMORY, GIB, (1,)),))
 def test_under_the_policy_none_the_managers_choose_alone(pods, request_, mask, gone, names_remedy) -> None:
     found = find_room(node(*pods, policy=PolicyName.NONE), request_)
     assert (found.mask, leaving(found.leaving)) == (mask, gone)
-    assert ("aligning policy" in found.problem + found.alternative) == names_remedy
+    assert ("topologyManagerPolicy" in found.problem + found.alternative) == names_remedy
 
 
 def test_under_the_policy_none_a_nic_follows_from_its_only_numa_node() -> None:

@@ -92,8 +92,8 @@ def gain_sentences(
     more = round(placed.measures.unpinned - pinned.measures.unpinned)
     if more and not (pinned.problems or pinned.measures.rejected):
         yield with_installed_paths(
-            f"On request, {counted(more, 'container')} can also get exclusive CPUs (nri.mode: exclusive). "
-            "For its price, see docs/nri.md#limits."
+            f"On request, {counted(more, 'container')} can also get exclusive CPUs (nri.mode: exclusive; "
+            "see docs/nri.md#limits)."
         )
 
 

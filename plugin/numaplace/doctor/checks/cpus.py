@@ -21,7 +21,7 @@ STATIC = "static"
 
 
 def cpus_beside_devices(
-    config: Config, settings: KubeletSettings, *, topology: NumaTopology
+    config: Config, settings: KubeletSettings, *, topology: NumaTopology | None
 ) -> Iterator[Finding]:
     """Yield findings if the static CPU manager assigns CPUs without regard to numaplace's devices."""
     if settings.policy != PolicyName.NONE or settings.cpu_policy != STATIC or not config.serves:

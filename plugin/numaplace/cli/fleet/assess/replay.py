@@ -23,7 +23,7 @@ from numaplace.simulate.assessment import (
     totals,
 )
 from numaplace.simulate.simulator.comparison import Setting
-from numaplace.util.errors import ScenarioError
+from numaplace.util.errors import InputError
 
 PROGRESS_SECONDS = 3.0
 
@@ -112,8 +112,8 @@ def assess_group(
             progress(0)
             replays[name] = replay(node, group.kind, progress=progress)
             before.append(now)
-        except ScenarioError as error:
-            skipped.append(FleetNode(name, problem=f"not replayed: {'; '.join(error.problems)}"))
+        except InputError as error:
+            skipped.append(FleetNode(name, problem=f"not replayed: {'; '.join(str(error).splitlines())}"))
         except TimeoutError:
             skipped.append(FleetNode(name, problem="not replayed in time; --timeout allows more"))
     results = totals(list(replays.values()))
