@@ -21,7 +21,7 @@ from functools import partial
 from numaplace.core.managers.admission import Decision, HintProvider, Hints, Outcome, admit
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.kubelet import StatefulProvider
-from numaplace.core.model.names import CPU, IdsByResource, ResourceName
+from numaplace.core.model.names import CPU, IdsByResource
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices, PlannedDevices
@@ -32,7 +32,7 @@ from numaplace.core.prediction.rejection import rejection_text
 from numaplace.core.topology_manager.compare import best_of, criteria_for
 from numaplace.core.topology_manager.fast_merge import DEFAULT_LIMITS, Limits
 from numaplace.core.topology_manager.hint import Hint
-from numaplace.core.topology_manager.merge import ProvidersHints
+from numaplace.core.topology_manager.merge import ProvidersHints, aligned_resources
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import PolicyResult, merge
 from numaplace.util.deadline import Interrupt, never
@@ -133,11 +133,6 @@ def is_decided_by_scores(allocator: Allocator, planned: ContainerPlan) -> bool:
         allocator.topology, allocator.settings.policy, options=planned.options, best_non_preferred=0
     )
     return best_of(result.preferred, criteria).mask != best_of(result.preferred, criteria.structural()).mask
-
-
-def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
-    """Return the device resources that have topology. The device manager's hints are ``hints[0]``."""
-    return [name for name, offered in hints[0].items() if offered is not None]
 
 
 class _NoDevices:

@@ -45,7 +45,7 @@ from numaplace.core.steering.preconditions import node_refusal, shares_refusal
 from numaplace.core.steering.published_topology import affordable_marker, published_devices, with_marker
 from numaplace.core.steering.search import Search
 from numaplace.core.steering.wanted import wanted_result
-from numaplace.core.topology_manager.merge import ProvidersHints
+from numaplace.core.topology_manager.merge import ProvidersHints, aligned_resources
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import PolicyResult, merge
 
@@ -309,8 +309,7 @@ class _SteeredAdmission:
         grants = grants_of(pod.in_order if container is None else (container,), node)
         if not grants:
             return stock
-        aligned = [name for name, offered in hints[0].items() if offered is not None]
-        options = self._planning.options_for(aligned)
+        options = self._planning.options_for(aligned_resources(hints))
         wanted = self._planning.wanted(hints, options, stock=stock)
         results: dict[tuple[tuple[ResourceName, int], ...], PolicyResult] = {(): stock}
 

@@ -38,6 +38,11 @@ class Merged:
     selection: Selection | None
 
 
+def aligned_resources(hints: ProvidersHints) -> list[ResourceName]:
+    """Return the device resources that have topology. The device manager's hints are ``hints[0]``."""
+    return [name for name, offered in hints[0].items() if offered is not None]
+
+
 def filter_providers_hints(providers_hints: ProvidersHints) -> tuple[ResourceHints, ...]:
     """Flatten the providers' hints to one entry per resource (``filterProvidersHints``).
 

@@ -15,13 +15,16 @@ from numaplace.core.model.names import CPU, MEMORY, Amounts, ResourceName, is_me
 from numaplace.core.model.pod import ContainerKind, Pod
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.pinning.memory import with_counted_memory
-from numaplace.core.pinning.plan import aligned_resources
 from numaplace.core.prediction.model import model_of
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.core.state.view import AlignmentPolicy
 from numaplace.core.topology_manager.compare import Rule, compare, criteria_for
 from numaplace.core.topology_manager.hint import Hint
-from numaplace.core.topology_manager.merge import filter_providers_hints, max_of_min_affinity_counts
+from numaplace.core.topology_manager.merge import (
+    aligned_resources,
+    filter_providers_hints,
+    max_of_min_affinity_counts,
+)
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import single_node_hints
 from numaplace.simulate.scenario.records import Create, Enforcement, Scenario

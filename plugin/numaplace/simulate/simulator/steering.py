@@ -43,7 +43,7 @@ from numaplace.core.steering.preconditions import node_refusal
 from numaplace.core.steering.text import unsteerable_clause
 from numaplace.core.steering.turn import Turn, grants_of, plan_turn
 from numaplace.core.steering.unmarked import MarkerNeeds
-from numaplace.core.topology_manager.merge import ProvidersHints
+from numaplace.core.topology_manager.merge import ProvidersHints, aligned_resources
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.simulate.scenario.records import Scenario
 from numaplace.simulate.simulator.managers import Managers
@@ -116,7 +116,7 @@ class Publisher(ABC):
         (pod, container), (*earlier, last) = self._next, self.steered
         if self._node.withheld.keys() - {MARKER}:
             hints = (self._node.true_device_hints(pod, container), *hints[1:])
-        own = self._options_for(pod, [name for name, offered in hints[0].items() if offered is not None])
+        own = self._options_for(pod, aligned_resources(hints))
         is_hinted = any(offered for provider in hints for offered in provider.values())
         if own.strategy is Strategy.NONE or not is_hinted:
             return
