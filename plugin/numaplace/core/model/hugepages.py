@@ -57,7 +57,7 @@ class MissingHugepages:
                 "reservedMemory, and delete the kubelet's memory_manager_state; such pods can then be "
                 f"rejected although another NUMA node has free memory ({KUBELET_STEPS})"
             )
-        return f"{add}. Or, for Guaranteed pods, set nri.memory: prefer" if nri_exclusive else add
+        return f"for Guaranteed pods, set nri.memory: prefer. Or {add}" if nri_exclusive else add
 
 
 def missing_hugepages(topology: NumaTopology, memory: Mapping[int, Amounts]) -> Iterator[MissingHugepages]:
