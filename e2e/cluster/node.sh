@@ -58,6 +58,9 @@ mount_trees() {
     mount -t tmpfs tmpfs "$folder/volatile"
     mkdir "$folder"/volatile/{etc,work}
     mount -t overlay overlay -o "lowerdir=/etc,upperdir=$folder/volatile/etc,workdir=$folder/volatile/work" /etc
+    # Runtimes copy this file into pods. With systemd-resolved it is a link into /run, which the next mount hides.
+    rm -f /etc/resolv.conf
+    touch /etc/resolv.conf
     mount -t tmpfs -o mode=755 tmpfs /run
     mount --bind "$folder/lib" /var/lib
     # As on a host, where systemd shares all mounts: otherwise the kubelet bind-mounts its folder over itself at its

@@ -46,9 +46,14 @@ class Space:
     pid: int
 
     def command(self, *arguments: str) -> list[str]:
-        """Return a command line that runs ``arguments`` inside the node."""
-        namespaces = ("--mount", "--net", "--ipc", "--uts", "--cgroup")
-        return ["nsenter", f"--target={self.pid}", *namespaces, "--", "sh", "-c", _JOIN, "join", *arguments]
+        """Return a command line that runs ``arguments`` inside the node.
+
+        The cgroup namespace comes last. systemd mounts cgroup v2 with ``nsdelegate``, under which a process
+        cannot leave a cgroup that is outside its namespace.
+        """
+        enter = ("nsenter", f"--target={self.pid}")
+        join = (*enter, "--mount", "--net", "--ipc", "--uts", "--", "sh", "-ec", _JOIN, "join")
+        return [*join, *enter, "--cgroup", "--", *arguments]
 
     def socket(self, path: Path) -> Path:
         """Return the path from outside of a socket in the node's ``/run``."""

@@ -18,7 +18,8 @@ say() { printf 'cluster: %s\n' "$*"; }
 die() { printf 'cluster: %s\n' "$*" >&2; exit 2; }
 
 . ../debian.sh
-# What each test file needs: names of build.sh, "image", "released_images" and "shellcheck". Without a row: those of the fixture `site`.
+# What each test file needs: names of build.sh, "image", "released_images" and "shellcheck".
+# Without a row: those of the fixture `site`.
 site="kubelet older_kubelet pause etcd containerd controlplane helm image"
 gated="kubelet etcd controlplane helm"
 declare -A needs=(
@@ -47,6 +48,7 @@ declare -A needs=(
     [test_gate_twin.py]=$gated
     [test_gate_waiting.py]=$gated
     [test_gate_waiting_cost.py]=$gated
+    [test_first_pod.py]="kubelet pause containerd"
     [test_kubelet_change.py]="$gated older_kubelet"
     [test_kubectl.py]="$site shellcheck"
     [test_nri_recipe.py]=$site
@@ -84,6 +86,10 @@ cgroup_folders() {
 
 make_cgroups() {
     local folder file
+    # Version 2: systemd enables only the controllers that its units use, which may be neither cpu nor cpuset.
+    [ ! -f /sys/fs/cgroup/cgroup.controllers ] ||
+        sed 's/[^ ][^ ]*/+&/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control ||
+        say "cannot enable the controllers of /sys/fs/cgroup, so containers may not start"
     for folder in "${cgroups[@]}"; do
         mkdir "$folder"
         # Version 1: a new group has no CPUs and no memory nodes, and takes no process until it has.
