@@ -216,6 +216,9 @@ async def test_the_quota_is_lifted_while_the_cpus_are_exclusive(node):
     await node.runtime.until_connected(connected=False)
     async with node.serving("follow"):
         assert (node.now(upf).cpus, node.now(upf).cpu_quota) == ("0-15", 400_000)
+    await node.runtime.until_connected(connected=False)
+    async with node.serving("exclusive"):
+        assert (node.now(upf).cpu_quota, node.now(late).cpu_quota) == (-1, -1)
 
 
 @pytest.mark.parametrize("sizes", [(2, 4), (4, 2), (2, 4, 2), (1.5, 3), (2, 1.5, 2)], ids=str)

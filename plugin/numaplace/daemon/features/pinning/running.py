@@ -172,16 +172,14 @@ class RunningContainers:
 def _may_be_resized(resources: Resources, created_with: Holding | None) -> bool:
     """Return whether a container that this daemon sees for the first time may have had another CPU limit.
 
-    The runtime reports no history. But if an earlier daemon has handled the container, and it has a quota,
-    then that daemon has left the quota, or the kubelet has set it since. Releases up to 0.10.0 also lifted
-    the quota after a resize, so without a quota, the number of CPUs decides.
+    The runtime reports no history, but there are two signs. The limit differs from the number of exclusive
+    CPUs that the container was created with. Or the container has a quota although its cpuset enforces the
+    limit, so an earlier daemon has left that quota.
     """
-    if not resources.cpu_quota or not (resources.cpus or created_with):
-        return False
-    count = len(parse_cpulist(resources.cpus))
-    if resources.cpu_quota > 0:
-        return created_with is not None or resources.cpu_quota == count * resources.cpu_period
-    return created_with is not None and created_with.cpu_bits.bit_count() != count
+    period = resources.cpu_period
+    if created_with is not None and limit_quota(resources) != created_with.cpu_bits.bit_count() * period:
+        return True
+    return bool(resources.cpus) and resources.cpu_quota == len(parse_cpulist(resources.cpus)) * period
 
 
 def _quota(running: Running, holding: Holding | None) -> int:
