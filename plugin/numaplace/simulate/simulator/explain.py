@@ -310,7 +310,7 @@ def _needs(pod: Pod, name: str, *, counted: Pod) -> dict[ResourceName, int]:
         limits, cpus = pod.effective_limits, pod_exclusive_cpus(pod)
         memory = pod_requests(counted, since_1_38=True)
     else:
-        limits, cpus = container.limits, exclusive_cpus(pod, container)
+        limits, cpus = dict(container.limits), exclusive_cpus(pod, container)
         memory = container_requests(container) if container in counted.in_order else {}
     return {**limits, **dict.fromkeys(filter(is_memory, limits), 0), **memory, CPU: cpus}
 
