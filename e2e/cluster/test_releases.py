@@ -23,12 +23,17 @@ from harness.pods import Pod
 from harness.waiters import until
 from numaplace import __version__
 from numaplace.adapters.host.host import parse_cpulist
+from numaplace.core.model.names import MARKER
 from numaplace.core.pinning.annotation import ANNOTATION
 
 SAME_FILE, REUSED = "--values values.yaml", "--reuse-values"
 FREE_GPUS = "free.nvidia.com.numaplace.io/gpu"
 PACK_GPUS = "leftover.pack.nvidia.com.numaplace.io/gpu"
 PODS = "/api/v1/namespaces/default/pods"
+BOUND_MEMORY = {
+    "nri": {"mode": "exclusive", "reservedCPUs": "0,8", "memory": True},
+    "placement": {"scope": "pod"},
+}
 _BUNDLES = Path("/run/containerd/io.containerd.runtime.v2.task/k8s.io")
 
 pytestmark = pytest.mark.timeout(900)
@@ -276,8 +281,13 @@ def upgrade_and_roll_back(
     config: dict[str, object],
     stream_limits: dict[str, str | int],
     check: Callable[[NodeSite], None],
+    *,
+    then_set: str = "",
 ) -> None:
-    """Do both under a stream of pods on each node. ``check`` runs with each version, the old one first."""
+    """Do both under a stream of pods on each node. ``check`` runs after the installation and each step.
+
+    ``then_set`` is a value that a further step changes between the two.
+    """
     nodes, operators = fresh.site.nodes, (GPU_OPERATOR, SRIOV_OPERATOR)
     for operator in operators:
         fresh.deploy(operator)
@@ -287,9 +297,11 @@ def upgrade_and_roll_back(
     for node in nodes:
         wait_until_attached(fresh, *operators, node=node)
         check(node)
+    to_checkout = f"upgrade numaplace charts/numaplace {SAME_FILE} --set image.tag={__version__}"
     steps = (
-        (f"upgrade numaplace charts/numaplace {SAME_FILE} --set image.tag={__version__}", __version__),
-        ("rollback numaplace", release),
+        (to_checkout, __version__),
+        *([(f"{to_checkout} --set {then_set}", __version__)] if then_set else []),
+        ("rollback numaplace 1", release),
     )
 
     with ExitStack() as stack:
@@ -312,24 +324,74 @@ def test_no_pod_of_a_stream_fails_in_the_upgrade_or_the_rollback(fresh: Fresh, r
     upgrade_and_roll_back(fresh, release, {}, {NVIDIA: 1, VF: 1}, check=lambda _: None)
 
 
+@pytest.mark.parametrize("release", releases_since("0.10.0"))
+def test_pods_with_a_limit_of_0_for_the_marker_stay_opted_out(fresh: Fresh, release: str) -> None:
+    """The kubelet rejects such a pod whenever the marker has no healthy device."""
+    opted_out = {VF: 1, MARKER: 0}
+
+    def is_injected() -> bool:
+        stored = fresh.site.api.create(f"{PODS}?dryRun=All", Pod.of("probe", {VF: 1}).manifest())
+        return MARKER in stored["spec"]["containers"][0]["resources"]["limits"]
+
+    def add_two_pods(node: NodeSite) -> None:
+        until(lambda: is_injected() and node.allocatable().get(MARKER), "new pods to get the marker")
+        pods = fresh.run(node, opted_out, {VF: 1})
+        assert [set(node.held()[pod]["main"].devices) for pod in pods] == [{VF}, {VF, MARKER}]
+
+    fresh.shell("kubectl label namespace default numaplace.io/inject-marker=true")
+    with ExitStack() as stack:
+        for node in fresh.site.nodes:
+            stack.enter_context(node.kubelet_with({"topologyManagerPolicy": "single-numa-node"}))
+        upgrade_and_roll_back(fresh, release, {}, opted_out, add_two_pods)
+
+
+def binding(fresh: Fresh, pod: str) -> tuple[str, frozenset[int], str]:
+    """Return the id, the CPUs and the ``cpuset.mems`` of a pod's container."""
+    large, container = fresh.container(pod)
+    return container, large.cpus(container), large.memory_nodes(container)
+
+
+@pytest.mark.parametrize("release", ["0.10.0"])
+def test_the_change_to_prefer_unbinds_memory_and_can_be_rolled_back(fresh: Fresh, release: str) -> None:
+    """Each step adds a pod. The third step sets ``prefer``, and the rollback restores ``true``."""
+    pinned = {node.name: {} for node in fresh.site.nodes}
+
+    def add_a_pod(node: NodeSite) -> None:
+        expected = pinned[node.name]
+        prefers = len(expected) == 2
+        if prefers:
+            expected |= {pod: (container, cpus, "0-1") for pod, (container, cpus, _) in expected.items()}
+
+        def bindings() -> dict[str, object]:
+            return {pod: binding(fresh, pod) for pod in expected}
+
+        until(lambda: bindings() == expected, str(expected), limit_seconds=180, detail=bindings)
+        (pod,) = fresh.run(node, limits(1))
+        (home,) = fresh.numa_nodes(pod)
+        _, cpus, memory = expected[pod] = binding(fresh, pod)
+        assert (len(cpus), memory) == (1, "" if prefers else str(home))
+        assert bindings() == expected
+
+    stream = {VF: 1, "cpu": 1, "memory": "64Mi"}
+    upgrade_and_roll_back(
+        fresh, release, BOUND_MEMORY, stream, add_a_pod, then_set="config.nri.memory=prefer"
+    )
+    assert [len({cpus for _, cpus, _ in pods.values()}) for pods in pinned.values()] == [4, 4]
+
+
 @pytest.mark.parametrize("release", releases_since("0.9.0"))
 def test_cpus_and_memory_stay_bound_beside_a_stream(fresh: Fresh, release: str) -> None:
     """Each version adds a pod, and must leave the pods of the other versions as they are."""
     pinned = {node.name: {} for node in fresh.site.nodes}
 
-    def binding(pod: str) -> tuple[str, frozenset[int], str]:
-        large, container = fresh.container(pod)
-        return container, large.cpus(container), large.memory_nodes(container)
-
     def add_a_pod(node: NodeSite) -> None:
         (pod,) = fresh.run(node, limits(1))
         (home,) = fresh.numa_nodes(pod)
-        _, cpus, memory = pinned[node.name][pod] = binding(pod)
+        _, cpus, memory = pinned[node.name][pod] = binding(fresh, pod)
         assert (len(cpus), memory) == (1, str(home))
-        assert {one: binding(one) for one in pinned[node.name]} == pinned[node.name]
+        assert {one: binding(fresh, one) for one in pinned[node.name]} == pinned[node.name]
 
-    nri = {"mode": "exclusive", "reservedCPUs": "0,8", "memory": True}
-    upgrade_and_roll_back(fresh, release, {"nri": nri, "placement": {"scope": "pod"}}, limits(1), add_a_pod)
+    upgrade_and_roll_back(fresh, release, BOUND_MEMORY, limits(1), add_a_pod)
 
     for node in fresh.site.nodes:
         exclusive = frozenset().union(*(cpus for _, cpus, _ in pinned[node.name].values()))

@@ -33,6 +33,11 @@ def cpus_of(site: Site, pod: Pod) -> str:
     return site.kubectl("--namespace=default", "exec", pod.name, "--", *command).split()[1]
 
 
+def quota_of(site: Site, pod: Pod) -> str:
+    command = ("sh", "-c", "cd /sys/fs/cgroup; cat cpu.max 2>/dev/null || cat cpu*/cpu.cfs_quota_us")
+    return site.kubectl("--namespace=default", "exec", pod.name, "--", *command).split()[0]
+
+
 def resize(site: Site, pod: Pod, **amounts: str) -> str:
     """Resize the pod's container, which must keep running; return its CPUs."""
     before = status_of(site, pod)
@@ -40,7 +45,10 @@ def resize(site: Site, pod: Pod, **amounts: str) -> str:
     patch = json.dumps({"spec": {"containers": [container]}})
     site.kubectl("--namespace=default", "patch", "pod", pod.name, "--subresource=resize", "--patch", patch)
     until(
-        lambda: amounts.items() <= status_of(site, pod)["resources"]["requests"].items(),
+        lambda: all(
+            amounts.items() <= status_of(site, pod)["resources"][kind].items()
+            for kind in ("requests", "limits")
+        ),
         "the kubelet to apply the resize",
         limit_seconds=90,
         detail=lambda: site.api.get(f"{PODS}/{pod.name}")["status"],
@@ -95,5 +103,14 @@ def test_a_resize_takes_and_returns_an_exclusive_cpu(site: Site) -> None:
         wait_until_connected(node)
         run_one_by_one(node, [pod, neighbor], limit_seconds=90)
         assert (resize(site, pod, cpu="1"), cpus_of(site, neighbor)) == ("1", "0")
+
+        site.kubectl("rollout", "restart", "daemonset/numaplace")
+        site.kubectl("rollout", "status", "daemonset/numaplace", limit_seconds=180)
+        until(lambda: len(node.daemon_pods()) == 1, "the previous daemon to be gone")
+        wait_until_connected(node)
+        # This resize makes the kubelet read the container's limits again.
+        assert resize(site, pod, memory="96Mi") == "1"
+        assert (status_of(site, pod)["resources"]["limits"]["cpu"], quota_of(site, pod)) == ("1", "100000")
+
         assert (resize(site, pod, cpu="500m"), cpus_of(site, neighbor)) == ("0-1", "0-1")
         site.both.clear()

@@ -5,18 +5,21 @@ from __future__ import annotations
 import os
 import random
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 import pytest
+from docs.stories_page import yaml_block
 from guest.node import probe_manifest
 from guest.pinning import ALL, HALF, WHOLE, run, serve, wait_connected, wait_for_cpus
 from guest.site import NET, POD_SECONDS, Site
-from harness.flows import run_one_by_one
+from harness.flows import run_one_by_one, wait_for
 from harness.kubelet import KubeletOptions
 from harness.pods import Container, Pod, unique
 from harness.report import Report
 from harness.waiters import until
 
 TWO = {"cpu": 2, "memory": "64Mi"}
+FIRST_MIB, LATER_MIB = 64, 320
 QUICK_RESTARTS = KubeletOptions(extra={"crashLoopBackOff": {"maxContainerRestartPeriod": "10s"}})
 STEPS = int(os.environ.get("NUMAPLACE_GUEST_NRI_STEPS", "12"))
 STEPS_PER_RESTART = max(3, STEPS // 12)
@@ -49,6 +52,75 @@ def test_processes_and_their_memory_are_beside_the_vfs(site: Site, report: Repor
         homes.add(node)
     assert homes == {0, 1}
     assert site.node.bound(plain.name).cpus == ALL
+
+
+def run_toucher(site: Site, resources: Mapping[str, object], cpu: int | str, *amounts_mib: int) -> str:
+    """Run touch_memory.py with the guest's Python, until it has touched the first amount."""
+    pod = Pod(unique("touch"), (Container(),), restart_policy="Never")
+    manifest, directories = probe_manifest(pod), ("usr", "lib", "lib64")
+    program = Path(__file__).with_name("touch_memory.py").read_text()
+    manifest["spec"]["volumes"] = [{"name": one, "hostPath": {"path": f"/{one}"}} for one in directories]
+    manifest["spec"]["containers"][0] |= {
+        "command": ["/usr/bin/python3", "-S", "-c", program, *map(str, (cpu, *amounts_mib))],
+        "resources": resources,
+        "volumeMounts": [{"name": one, "mountPath": f"/{one}", "readOnly": True} for one in directories],
+    }
+    site.node.create_manifest(pod.name, manifest)
+    wait_for(site.node, [pod], limit_seconds=POD_SECONDS)
+    wait_until_touched(site, pod.name, amounts_mib[0])
+    return pod.name
+
+
+def wait_until_touched(site: Site, pod: str, mib: int) -> None:
+    until(
+        lambda: f"touched {mib}\n" in site.node.output(pod, "main"),
+        f"{pod} to touch {mib} MiB",
+        limit_seconds=POD_SECONDS,
+        every_seconds=1,
+        detail=lambda: site.node.output(pod, "main"),
+    )
+
+
+def kernel_count(site: Site, file: str, name: str) -> int:
+    words = site.guest.agent.shell(f"cat {file}").split()
+    return int(words[words.index(name) + 1])
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(("change", "kills"), [({}, 0), ({"memory": True}, 1)], ids=["recipe", "bound"])
+def test_a_full_numa_node_gets_a_pod_killed_only_if_memory_is_bound(
+    site: Site, report: Report, change: dict[str, object], kills: int
+) -> None:
+    recipe, node = yaml_block("nri:")["config"], site.node
+    recipe["nri"] |= {"reservedCPUs": "0,3", **change}
+    site.under(KubeletOptions())
+    site.serve("least-allocated", more={**recipe, "rescanInterval": "60s"})
+    wait_connected(site)
+    # The page cache would otherwise fill the NUMA node, or give way to the pinned pod.
+    site.guest.agent.shell("sync; echo 3 >/proc/sys/vm/drop_caches")
+    earlier_kills = kernel_count(site, "/proc/vmstat", "oom_kill")
+
+    pinned = run_toucher(site, {"limits": {"cpu": "1", "memory": "500Mi"}}, "any", FIRST_MIB, LATER_MIB)
+    alone = node.bound(pinned)
+    assert (alone.cpus, alone.memory_nodes) == ({1}, {0} if change else {0, 1})
+    assert alone.pages[0] > 0.9 * sum(alone.pages.values())
+
+    free_mib = kernel_count(site, "/sys/devices/system/node/node0/meminfo", "MemFree:") // 1024
+    filler = node.container_id(run_toucher(site, {"requests": {"memory": "16Mi"}}, 0, free_mib))
+    site.guest.agent.shell(
+        f"kill -USR1 $(cat /sys/fs/cgroup/kubepods/*/{node.container_id(pinned)}/cgroup.procs)"
+    )
+    wait_until_touched(site, pinned, LATER_MIB)
+
+    killed = kernel_count(site, "/proc/vmstat", "oom_kill") - earlier_kills
+    pages = node.bound(pinned).pages
+    report.lines.append(
+        f"nri.memory {recipe['nri']['memory']}: pages by NUMA node {dict(alone.pages)} alone, "
+        f"{dict(pages)} beside a Burstable pod of {free_mib} MiB; {killed} killed"
+    )
+    assert killed == kills
+    assert (pages[1] > 0.1 * sum(pages.values())) == (not kills)
+    until(lambda: node.runs(filler) == (not kills), "only a killed Burstable pod to have ended")
 
 
 def check(site: Site, pods: Mapping[str, bool]) -> None:
