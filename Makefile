@@ -106,6 +106,7 @@ e2e-short-%: $(STAMP)
 # In emulated machines with real NUMA nodes and real VFs (e2e/guest/README.md).
 e2e-guest: $(STAMP)
 	e2e/guest/run.sh
+	$(MAKE) --no-print-directory e2e-cluster-guest
 
 # The chart and the image on a real cluster (e2e/cluster/README.md). Each suite has its own cluster and logs.
 # JOBS=2 runs two suites at a time. Two suites must not build the same program, so use it only once all are cached.

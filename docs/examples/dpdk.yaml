@@ -1,5 +1,5 @@
 # A DPDK pod with a VF, exclusive CPUs and hugepages (docs/steering.md). Needs cgroup v2, Multus and the SR-IOV CNI
-# plugin. e2e/guest runs the pod in smaller sizes on the host's network; the attachment has not run with Multus.
+# plugin. e2e/guest runs the pod in smaller sizes, with Multus and host-device; the SR-IOV CNI plugin has not run.
 apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinition
 metadata:

@@ -12,6 +12,7 @@
 #   etcd          the file
 #   containerd    a folder: containerd, containerd-shim-runc-v2, ctr
 #   servers_30, servers_34  folders like controlplane, of Kubernetes 1.30 and 1.34 from conda-forge; only if named
+#   multus        a folder: the CNI plugins multus and host-device; only if named
 #   crio          the file
 #   pinns         the file, a small program in C that CRI-O runs
 #   kind          the file
@@ -84,6 +85,9 @@ build containerd v2.4.2 containerd "-s -w -X $containerd_module/version.Version=
 build controlplane "$kubernetes_version" controlplane "$kubernetes_flags" \
     k8s.io/kubernetes/cmd/kube-apiserver k8s.io/kubernetes/cmd/kube-controller-manager k8s.io/kubernetes/cmd/kube-scheduler \
     k8s.io/kubernetes/cmd/kubectl
+# Debian's host-device 1.1.1 reports no interface for a VF of vfio-pci, so a pod's network-status would lack the VF.
+build multus v4.3.0 multus "-s -w" gopkg.in/k8snetworkplumbingwg/multus-cni.v4/cmd/multus \
+    github.com/containernetworking/plugins/plugins/main/host-device
 # Without the parts that need libraries in C.
 crio_version=v1.34.0
 tags=containers_image_openpgp,containers_image_ostree_stub,exclude_graphdriver_btrfs,btrfs_noversion

@@ -141,7 +141,7 @@ class Kubelet:
         assert self._process.exit_code is None, (
             f"the kubelet of {name} ended: {self._log.read_text()[-2000:]}"
         )
-        is_ready = self._plane is None or _is_ready(self._plane, name)
+        is_ready = self._plane is None or is_node_ready(self._plane, name)
         return is_ready and answers(self._space.outside(POD_RESOURCES))
 
     @property
@@ -204,7 +204,7 @@ def forget_policies(state: Path) -> None:
         (state / f"{manager}_manager_state").unlink(missing_ok=True)
 
 
-def _is_ready(plane: ControlPlane, name: str) -> bool:
+def is_node_ready(plane: ControlPlane, name: str) -> bool:
     path = f"/api/v1/nodes/{name}"
     if not plane.api.exists(path):
         return False

@@ -18,7 +18,7 @@ say() { printf 'cluster: %s\n' "$*"; }
 die() { printf 'cluster: %s\n' "$*" >&2; exit 2; }
 
 . ../debian.sh
-# What each test file needs: names of build.sh, "image", "released_images" and "shellcheck".
+# What each test file needs: names of build.sh, "image", "released_images", "guest" and "shellcheck".
 # Without a row: those of the fixture `site`.
 site="kubelet older_kubelet pause etcd containerd controlplane helm image"
 gated="kubelet etcd controlplane helm"
@@ -48,6 +48,7 @@ declare -A needs=(
     [test_gate_twin.py]=$gated
     [test_gate_waiting.py]=$gated
     [test_gate_waiting_cost.py]=$gated
+    [test_guest.py]="kubelet pause etcd containerd controlplane helm multus image guest"
     [test_first_pod.py]="kubelet pause containerd"
     [test_kubelet_change.py]="$gated older_kubelet"
     [test_kubectl.py]="$site shellcheck"
@@ -151,6 +152,10 @@ if [[ $wanted == *" image "* ]]; then
 fi
 if [[ $wanted == *" released_images "* ]]; then
     for commit in $("$python" -I releases.py); do built+=$'\n'image_$commit=$(./image.sh "$commit"); done
+fi
+if [[ $wanted == *" guest "* ]]; then
+    install_missing $'buildah buildah\nmkfs.ext4 e2fsprogs'
+    built+=$'\n'$(../guest/build.sh)
 fi
 while IFS='=' read -r name path; do export "NUMAPLACE_CLUSTER_${name^^}=$path"; done <<<"$built"
 [[ $wanted != *" controlplane "* ]] || export NUMAPLACE_CLUSTER_KUBECTL=$NUMAPLACE_CLUSTER_CONTROLPLANE/kubectl

@@ -48,7 +48,8 @@ state = "{state}"
 """
 
 
-def _network(subnet: str) -> dict[str, object]:
+def pod_network(subnet: str) -> dict[str, object]:
+    """Return the CNI configuration of a node's bridge."""
     address = {"type": "host-local", "ranges": [[{"subnet": subnet}]], "routes": [{"dst": "0.0.0.0/0"}]}
     bridge = {"type": "bridge", "bridge": "cni0", "isGateway": True, "ipam": address}
     return {"cniVersion": "1.0.0", "name": "pods", "plugins": [bridge]}
@@ -117,7 +118,7 @@ def containerd(
     """Run a node's containerd until the block ends, with these images in it."""
     folder = space.folder / "containerd"
     (folder / "net").mkdir(parents=True)
-    (folder / "net/10-pods.conflist").write_text(json.dumps(_network(space.spec.pod_subnet)))
+    (folder / "net/10-pods.conflist").write_text(json.dumps(pod_network(space.spec.pod_subnet)))
     (folder / "config.toml").write_text(
         _CONFIGURATION.format(
             folder=folder,

@@ -18,9 +18,9 @@ from harness.process import Process
 from harness.waiters import NeverHappenedError, until
 from numaplace.adapters.host.host import parse_cpulist
 
-# On an idle machine, the kernel's first output comes within 7 s, and the agent starts 2 s later.
-FIRST_SIGN_SECONDS = 60
-AGENT_SECONDS = 30
+# On a busy machine, a guest with twelve CPUs and systemd needs about two minutes for each.
+FIRST_SIGN_SECONDS = 240
+AGENT_SECONDS = 240
 ATTEMPTS = 4
 DISK_MIB = 4096
 _SIGN = "@@ kernel"
@@ -43,6 +43,19 @@ class Guest:
         """The guest's block device with the archive of the daemon's image."""
         return "/dev/vde"
 
+    def reset(self) -> None:
+        """Press the reset button, and wait for the agent of the next boot. Unwritten data is lost."""
+        boot_id = "/proc/sys/kernel/random/boot_id"
+        before = self.agent.read(boot_id)
+        self.monitor.execute("set-action", reboot="reset")
+        self.monitor.execute("system_reset")
+        until(
+            lambda: self.agent.answers() and self.agent.read(boot_id) != before,
+            "the guest's next boot",
+            limit_seconds=FIRST_SIGN_SECONDS + AGENT_SECONDS,
+            every_seconds=1,
+        )
+
     def load(self, *modules: str) -> None:
         """Load kernel modules with their dependencies."""
         for name in modules:
@@ -63,6 +76,12 @@ class Guest:
         self.agent.shell("\n".join(script))
         last = [_sysfs(self.machine.vf(*port, count - 1)) for port in ports]
         self.agent.shell(f"for vf in {' '.join(last)}; do until [ -e $vf/driver ]; do sleep 0.2; done; done")
+
+    def bring_up(self, node: int, port: int) -> None:
+        """Bring a port up, which its VFs need. With IPv6, the kernel would send packets of its own there."""
+        name = port_name(node, port)
+        self.agent.write(f"/proc/sys/net/ipv6/conf/{name}/disable_ipv6", "1")
+        self.agent.run("ip", "link", "set", name, "up")
 
     def set_vfs(self, node: int, port: int, count: int) -> None:
         """Set a port's number of VFs. The kernel requires 0 between two other numbers."""
@@ -160,7 +179,8 @@ def _attempt(
     disk, control, console = folder / "disk", folder / "qmp", folder / "console.log"
     with disk.open("wb") as file:
         file.truncate(DISK_MIB << 20)
-    subprocess.run(["mkfs.ext4", "-q", "-F", str(disk)], check=True)
+    content = ("-d", str(machine.disk_content)) if machine.disk_content else ()
+    subprocess.run(["mkfs.ext4", "-q", "-F", *content, str(disk)], check=True)
     ports = dict(zip((AGENT_PORT, POD_RESOURCES_PORT, KUBELET_PORT, DAEMON_PORT), free_ports(4), strict=True))
     arguments = command(machine, built, disk=disk, control=control, ports=ports)
     modules = built["packages"] / "root/usr/lib/x86_64-linux-gnu/qemu"

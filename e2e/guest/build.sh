@@ -17,7 +17,7 @@ cache=${NUMAPLACE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/numaplace}/e2e
 packages=$(./packages.sh)
 dpdk=$(./dpdk.sh "$packages")
 cluster=$(../cluster/build.sh kubelet containerd helm)
-image=$(../cluster/image.sh)
+image=${NUMAPLACE_IMAGE:-$(../cluster/image.sh)}
 built() { sed -n "s/^$1=//p" <<<"$cluster"; }
 
 key=$({ cat agent/go.mod agent/*.go; cd agent && go env GOVERSION; } | sha256sum | cut -c1-12)

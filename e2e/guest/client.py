@@ -15,6 +15,8 @@ from pathlib import Path
 from harness.waiters import until
 
 RUN_SECONDS = 60.0
+_RESET_SECONDS = 300.0
+"""The limit for the monitor's slowest command."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +150,7 @@ class Monitor:
     @contextlib.contextmanager
     def _connected(self) -> Iterator[tuple[Iterator[str], object]]:
         with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(20)
+            connection.settimeout(_RESET_SECONDS)
             connection.connect(str(self._path))
             with connection.makefile("rw") as stream:
 

@@ -27,7 +27,7 @@ from typing import NamedTuple
 # The modules that the root file system and the agent need. Tests load the others. crc32c is listed because
 # ext4 requests it by an alias that only an installed modprobe resolves.
 BOOT_MODULES = ("crc32c_generic", "virtio_pci", "virtio_net", "virtio_blk", "squashfs", "overlay", "ext4")
-DEVICE_MODULES = ("igb", "igbvf", "vfio-pci", "vfio_iommu_type1", "virtio-gpu")
+DEVICE_MODULES = ("igb", "igbvf", "vfio-pci", "vfio_iommu_type1", "virtio-gpu", "bridge", "veth")
 _XZ = b"\xfd7zXZ\0"
 _ELF = b"\x7fELF"
 

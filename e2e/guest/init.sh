@@ -40,30 +40,32 @@ busybox ip link set eth0 name mgmt
 busybox ip link set mgmt up
 busybox ip address add 10.0.2.15/24 dev mgmt
 busybox ip route add default via 10.0.2.2 dev mgmt
-busybox mkdir -p /base /app /payload /volatile /root
+busybox mkdir -p /base /app /payload /disk /root
 busybox mount -t squashfs -o ro /dev/vda /base
 busybox mount -t squashfs -o ro /dev/vdb /app
 busybox mount -t squashfs -o ro /dev/vdc /payload
-busybox mount -t tmpfs tmpfs /volatile
-busybox mkdir /volatile/upper /volatile/work
+# Written files outlast a reset.
+busybox mount -t ext4 /dev/vdd /disk
+busybox mkdir -p /disk/files /disk/work
 layers=/app:/base${with_systemd:+:/payload/systemd}
-busybox mount -t overlay -o lowerdir="$layers",upperdir=/volatile/upper,workdir=/volatile/work overlay /root
+busybox mount -t overlay -o lowerdir="$layers",upperdir=/disk/files,workdir=/disk/work overlay /root
 say "file systems mounted"
 cd /root || exit 1
-busybox mkdir -p payload var/lib/containerd var/lib/kubelet var/log run tmp sys/fs/cgroup
+busybox mkdir -p payload run tmp sys/fs/cgroup
 busybox mount --move /payload payload
 # Containers' file systems are overlayfs, too, and may not lie over another one.
-busybox mount -t ext4 /dev/vdd var/lib/containerd
+for place in var/lib/containerd var/lib/kubelet var/log; do
+    busybox mkdir -p /disk/$place $place
+    busybox mount --bind /disk/$place $place
+done
 for place in proc sys dev; do busybox mount --move /$place $place; done
 busybox mkdir -p dev/pts dev/shm
 busybox mount -t devpts devpts dev/pts
 busybox mount -t tmpfs tmpfs dev/shm
 busybox mount -t tmpfs tmpfs run
 busybox mount -t tmpfs tmpfs tmp
-busybox mount -t cgroup2 cgroup2 sys/fs/cgroup
-busybox mkdir var/lib/containerd/kubelet var/lib/containerd/log
-busybox mount --bind var/lib/containerd/kubelet var/lib/kubelet
-busybox mount --bind var/lib/containerd/log var/log
+# systemd mounts it with options of its own.
+[ -n "${with_systemd:-}" ] || busybox mount -t cgroup2 cgroup2 sys/fs/cgroup
 busybox hostname n1
 # All CPUs are emulated in one thread: Go programs that look for work on several of them keep others from theirs.
 export GOMAXPROCS=1

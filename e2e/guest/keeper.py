@@ -10,7 +10,7 @@ from pathlib import Path
 from guest.client import Agent
 from harness.logs import LogKeeper
 
-LOG_FOLDER = "/run/log"
+LOG_FOLDER = "/var/log"
 NAMES = ("containerd", "kubelet", "numaplace")
 
 
@@ -29,7 +29,6 @@ class GuestLogs(LogKeeper):
     @contextlib.contextmanager
     def following(self, agent: Agent, folder: Path) -> Iterator[None]:
         """Also keep this guest's logs. They are downloaded to ``folder``."""
-        agent.run("mkdir", "-p", LOG_FOLDER)
         self._guests[folder] = agent
         try:
             with contextlib.ExitStack() as stack:

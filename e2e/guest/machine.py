@@ -51,6 +51,12 @@ class Machine:
     systemd: bool = False
     # Each port of the NICs is connected to a Unix socket (wire.py).
     wired: bool = False
+    # A tap device of the test's network namespace, to which the guest's eth1 is connected.
+    tap: str = ""
+    # The first content of the writable disk. init.sh lays its ``files`` over the root directory, and mounts
+    # its ``var/lib/containerd``.
+    disk_content: Path | None = None
+    more_kernel_arguments: str = ""
 
     @property
     def cpus(self) -> int:
@@ -118,7 +124,8 @@ class Machine:
             # With a thread for each CPU, a tenth of all boots hang, and in another tenth QEMU crashes: one
             # CPU uses a memory map that another has just replaced (iotlb_to_section). A single thread takes
             # 1 s longer.
-            *("-accel", "tcg,thread=single"),
+            # A node with Multus fills half of the default cache for translated code at each boot.
+            *("-accel", "tcg,thread=single,tb-size=2000"),
             # Fewer instructions to emulate than with "max": Python is a fifth faster.
             *("-cpu", "Nehalem"),
             *("-smp", f"{self.cpus},maxcpus={sockets},sockets={sockets},cores=1,threads=1"),
@@ -180,6 +187,11 @@ def _wires(machine: Machine, folder: Path) -> Iterator[str]:
         yield from ("-netdev", f"stream,id={name},server=on,addr.type=unix,addr.path={folder / name}")
 
 
+def _uplink(tap: str) -> Iterator[str]:
+    yield from ("-netdev", f"tap,id=uplink,ifname={tap},script=no,downscript=no")
+    yield from ("-device", "virtio-net-pci,netdev=uplink,bus=pcie.0,romfile=")
+
+
 def _switch(root: str, number: int, chassis: int, *cards: str) -> Iterator[str]:
     """Yield a root port, a switch below it, and a card below each of the switch's other ports."""
     port = _slot(root, number, chassis)
@@ -239,6 +251,10 @@ def command(
         *drives,
         *("-netdev", f"user,id=management,restrict=on{forwards}"),
         *("-device", "virtio-net-pci,netdev=management,bus=pcie.0,romfile="),
+        *(_uplink(machine.tap) if machine.tap else ()),
         *("-kernel", str(built["kernel"]), "-initrd", str(built["initrd"])),
-        *("-append", f"console=ttyS0 quiet panic=-1 {machine.kernel_arguments}"),
+        *(
+            "-append",
+            f"console=ttyS0 quiet panic=-1 {machine.kernel_arguments} {machine.more_kernel_arguments}",
+        ),
     ]

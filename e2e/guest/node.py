@@ -39,17 +39,20 @@ WORKLOAD = "localhost/probe:e2e"
 _RUNTIME_SOCKET = "/run/containerd/containerd.sock"
 _CGROUP = "/sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)"
 
-_CONTAINERD = f"""
+
+def containerd_configuration(sandbox_image: str, *, systemd: bool) -> str:
+    return f"""
 version = 4
 root = "/var/lib/containerd/root"
 state = "/run/containerd"
 
 [plugins.'io.containerd.cri.v1.images'.pinned_images]
-  sandbox = "{WORKLOAD}"
+  sandbox = "{sandbox_image}"
 [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
   runtime_type = "io.containerd.runc.v2"
   [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
     BinaryName = "/payload/bin/runc"
+    SystemdCgroup = {json.dumps(systemd)}
 """
 
 
@@ -96,7 +99,7 @@ class Runtime:
     def start(self, workload: Path) -> None:
         """Start it; ``workload`` is the program that containers and sandboxes run."""
         agent = self._agent
-        agent.write("/etc/containerd.toml", f"{_CONTAINERD}    SystemdCgroup = {json.dumps(self._systemd)}\n")
+        agent.write("/etc/containerd.toml", containerd_configuration(WORKLOAD, systemd=self._systemd))
         self._launch()
         self.import_image(one_program_image(WORKLOAD, workload, entrypoint=("/agent", "probe")))
 
@@ -248,9 +251,7 @@ class GuestNode:
     def output(self, pod: str, container: str) -> str:
         """Return what the container has printed so far."""
         log = self.guest.agent.read(f"/var/log/pods/default_{pod}-{NODE_NAME}_*/{container}/*.log")
-        # The container runtime's own format: time, stream, F if the line is complete or else P, line.
-        entries = re.findall(r"(?m)^\S+ \S+ ([FP]) (.*)\n", log)
-        return "".join(f"{text}\n" if tag == "F" else text for tag, text in entries)
+        return container_output(log)
 
     def bound(self, pod: str) -> Bound:
         """Return the kernel's view of the process of the pod's first container."""
@@ -312,6 +313,12 @@ class GuestNode:
             every_seconds=0.5,
             detail=lambda: sorted(self._pods()),
         )
+
+
+def container_output(log: str) -> str:
+    # The container runtime's own format: time, stream, F if the line is complete or else P, line.
+    entries = re.findall(r"(?m)^\S+ \S+ ([FP]) (.*)\n", log)
+    return "".join(f"{text}\n" if tag == "F" else text for tag, text in entries)
 
 
 def probe_manifest(pod: Pod) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from cluster import kep_rule
 from docs.stories_page import KUBELET, STORIES, yaml_block
-from guest.boot import VFS_PER_PORT, port_name
+from guest.boot import VFS_PER_PORT
 from guest.keeper import GuestLogs
 from guest.machine import Machine, NumaNode
 from guest.node import CONFIGURATION
@@ -43,11 +43,8 @@ def site(
     shared_site.stop()
     with running_site(built, scratch / "dpdk", logs=logs, machine=MACHINE) as site:
         site.runtime.import_image(built["dpdk"].read_bytes())
-        # A VF needs its port to be up. With IPv6, the kernel would send packets of its own there.
         for numa in site.guest.numa_nodes():
-            name = port_name(numa, VFIO_PORT)
-            site.guest.agent.write(f"/proc/sys/net/ipv6/conf/{name}/disable_ipv6", "1")
-            site.guest.agent.run("ip", "link", "set", name, "up")
+            site.guest.bring_up(numa, VFIO_PORT)
         yield site
 
 

@@ -23,14 +23,19 @@ _MAC = r"Port 0: ((?:\w\w:){5}\w\w)"
 _PACKETS = r"(?s)RX-packets: (\d+).*?TX-packets: (\d+)"
 
 
-def example_pod(name: str, *, marker: bool) -> dict[str, Any]:
+def example(kind: str) -> dict[str, Any]:
+    (found,) = (one for one in yaml.safe_load_all(EXAMPLE.read_text()) if one["kind"] == kind)
+    return found
+
+
+def example_pod(name: str, *, marker: bool, host_network: bool = True) -> dict[str, Any]:
     """Return the example with this name, the guest's image, and smaller sizes.
 
-    The guest has no CNI plugin, so the pod is on the host's network, and its Multus annotation has no effect.
+    On the host's network, the pod needs no CNI plugin, and its Multus annotation has no effect.
     """
-    (pod,) = (one for one in yaml.safe_load_all(EXAMPLE.read_text()) if one["kind"] == "Pod")
+    pod = example("Pod")
     pod["metadata"] |= {"name": name, "namespace": "default"}
-    pod["spec"]["hostNetwork"] = True
+    pod["spec"]["hostNetwork"] = host_network
     (container,), (volume,) = pod["spec"]["containers"], pod["spec"]["volumes"]
     container["image"] = IMAGE
     container["args"] = [re.sub(r"(?<=--total-num-mbufs=)\d+", str(MBUFS), one) for one in container["args"]]
