@@ -7,6 +7,7 @@ guest to the bridge of machine.sh.
 from __future__ import annotations
 
 import contextlib
+import json
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
@@ -55,6 +56,7 @@ NATIVE = NodeSpec("n2", 2, numa_nodes=2)
 SLOW_SECONDS = 600
 
 _PATIENCE = "--request-timeout=5m"
+_CALM_SHARE = 0.3
 _PARTS = ("packages", "kernel", "initrd", "base", "app", "payload", "image")
 _SERVICES = {
     "containerd": "--config=/etc/containerd.toml",
@@ -104,13 +106,26 @@ class GuestCluster:
         slow = {f"numaplace {verb} ": f"numaplace {verb} {_PATIENCE} " for verb in ("scenario", "doctor")}
         return Commands(self.shell, document, heading, {"worker-1": WORKER.name, "/usr/local/": "", **slow})
 
-    def inspect(self, options: str = "") -> str:
-        return self.shell(f"kubectl numaplace inspect {_PATIENCE} {WORKER.name} {options}").out
+    def inspect(self) -> Json:
+        return json.loads(self.shell(f"kubectl numaplace inspect {_PATIENCE} {WORKER.name} -o json").out)
 
     def log(self, pod: Json, *, restarts: int = 0) -> str:
         """Return a pod's output after that many restarts. ``kubectl logs`` would keep the guest busy."""
         path = f"/var/log/pods/*_{pod['metadata']['uid']}/*/{restarts}.log"
         return container_output(self.guest.agent.read(path))
+
+    def wait_until_calm(self) -> None:
+        """Wait until CPU 0 has time to spare. A daemon that has just started would miss a turn's deadline."""
+        samples: list[tuple[int, int]] = []
+
+        def is_calm() -> bool:
+            _, *ticks = self.guest.agent.read("/proc/stat").splitlines()[1].split()
+            idle, total = int(ticks[3]), sum(map(int, ticks))
+            samples.append((idle, total))
+            idle_before, total_before = samples[-3:][0]
+            return len(samples) >= 3 and idle - idle_before > _CALM_SHARE * (total - total_before)
+
+        wait(is_calm, "the guest's CPU 0 to be partly idle", detail=lambda: samples[-3:])
 
     def start_node(self) -> None:
         """Do the work of a node's boot scripts."""

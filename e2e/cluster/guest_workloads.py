@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections import Counter
 
@@ -98,6 +97,7 @@ class Workloads:
             if not all(self._has_started(name, pod) for name, pod in self._running.items()):
                 return False
             if waiting:
+                self._cluster.wait_until_calm()
                 self._api.patch(f"{PODS}/{waiting[0]}", {"spec": {"schedulingGates": None}})
             return not waiting and Counter(map(_app, live)) == replicas
 
@@ -176,7 +176,7 @@ class Workloads:
                 set(container["cpus"]),
                 {vf for one in container["devices"] if one["resource"] == VF for vf in one["ids"]},
             )
-            for pod in json.loads(self._cluster.inspect("-o json"))["pods"]
+            for pod in self._cluster.inspect()["pods"]
             for container in pod["containers"]
             if pod["namespace"] == "default"
         }
