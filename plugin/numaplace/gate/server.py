@@ -134,7 +134,9 @@ def serve(
             try:
                 await connection.lost.wait()
             finally:
-                transport.abort()
+                # Debian 12's Python 3.11.2 cannot abort a TLS transport that both sides have closed.
+                if not connection.lost.is_set():
+                    transport.abort()
 
     limits = Limits(
         most=most,
