@@ -174,7 +174,7 @@ class _Planning:
     ) -> PolicyResult:
         by_strategy = partial(self.merge, options=options)
         return wanted_result(
-            hints, self.node.topology, stock=stock or self.merge(hints), by_strategy=by_strategy
+            hints, self.node.topology, stock=lambda: stock or self.merge(hints), by_strategy=by_strategy
         )
 
     def options_for(self, resources: Sequence[ResourceName]) -> PolicyOptions:

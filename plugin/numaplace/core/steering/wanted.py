@@ -19,16 +19,17 @@ def wanted_result(
     hints: ProvidersHints,
     topology: NumaTopology,
     *,
-    stock: PolicyResult,
+    stock: Callable[[], PolicyResult],
     by_strategy: Callable[[ProvidersHints], PolicyResult],
 ) -> PolicyResult:
-    """Return the strategy's choice. ``stock`` is the result of the kubelet alone for the same hints."""
+    """Return the strategy's choice. ``stock`` returns the result of the kubelet alone for the same hints."""
     if not topology.without_cpus:
         return by_strategy(hints)
-    if not stock.preferred:
+    alone = stock()
+    if not alone.preferred:
         # Such a request is never steered. Fewer hints could change the rank of non-preferred candidates.
-        return stock
-    avoided = topology.without_cpus_outside(stock.hint.mask)
+        return alone
+    avoided = topology.without_cpus_outside(alone.hint.mask)
     allowed = [
         {
             name: some and [one for one in some if not (one.mask or 0) & avoided]

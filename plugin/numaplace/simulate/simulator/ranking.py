@@ -61,7 +61,10 @@ def rank(
     """Rank the candidates of a container, or of the whole pod. ``hints`` must have the true topology."""
     stock = merge(policy, hints, topology, replace(options, strategy=Strategy.NONE))
     result = wanted_result(
-        hints, topology, stock=stock, by_strategy=lambda allowed: merge(policy, allowed, topology, options)
+        hints,
+        topology,
+        stock=lambda: stock,
+        by_strategy=lambda allowed: merge(policy, allowed, topology, options),
     )
     avoided = frozenset(one.mask or 0 for one in stock.preferred) - {one.mask for one in result.preferred}
     criteria = criteria_for(topology, policy, options=options, best_non_preferred=0)
