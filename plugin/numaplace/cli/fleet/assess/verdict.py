@@ -67,7 +67,10 @@ ADD_MARKER = (
     f"Then add {MARKER}: 1 to the limits of the containers to be placed, or label their namespace with "
     f"numaplace.io/inject-marker=true: docs/gate.md. {MARKER_PRICE}."
 )
-ENABLE_NRI = f"The container runtime must have NRI enabled. With these values, {EXCLUSIVE_PRICE}."
+ENABLE_NRI = (
+    "The container runtime must have NRI enabled. These values do not bind memory. "
+    f"With them, {EXCLUSIVE_PRICE}."
+)
 TOO_LARGE_TO_STEER = (
     "With so many NUMA nodes, a goal chooses the NUMA node only under the policy none, and doctor reports "
     f"any other policy: {MANY_NUMA_NODES}."
