@@ -226,6 +226,7 @@ class State(Endpoint, frozen=True):
     - ``strategy`` is the NUMA allocation strategy of each resource that has no entry in ``strategies``.
     - ``nri`` is true if numaplace manages the CPUs. ``follows_cpus`` is true if the daemon can predict a
       container's CPUs, and choose devices on the same NUMA nodes.
+    - ``unbound_memory`` is true if containers are not bound to their ``memory`` (``nri.memory: prefer``).
     - ``gated`` is true if a binding gate announces pods to the daemon (``api.turn``). ``pods_wait`` is true
       if the gate has seen a pod or namespace with the label ``numaplace.io/wait-for-alignment``.
     - ``flat_bus`` is true if a virtual machine hides which GPUs and NICs share a switch.
@@ -274,6 +275,7 @@ class State(Endpoint, frozen=True):
     without_plugin: dict[ResourceName, int] = {}  # noqa: RUF012 - msgspec copies it
     opted_out: tuple[PodKey, ...] = ()
     unsteered: tuple[str, ...] = ()
+    unbound_memory: bool = False
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""
@@ -285,6 +287,7 @@ class State(Endpoint, frozen=True):
             policy=view.policy.name if view.policy else None,
             scope=view.policy.scope if view.policy else Scope.CONTAINER,
             nri=view.nri,
+            unbound_memory=view.unbound_memory,
             kubelet_minor=view.kubelet_minor,
             kubelet_strategy=scoring.strategy,
             kubelet_weights=scoring.weights.text,
@@ -329,7 +332,7 @@ class State(Endpoint, frozen=True):
             weights = parse_kubelet_weights(self.kubelet_weights)
             scoring = PolicyOptions(strategy=self.kubelet_strategy, weights=weights)
         return replace(
-            view.under_nri() if self.nri else view,
+            view.under_nri(unbound_memory=self.unbound_memory) if self.nri else view,
             policy=AlignmentPolicy(self.policy, self.scope, scoring=scoring) if self.policy else None,
             kubelet_minor=self.kubelet_minor,
             cpu_policy=_read_cpu_policy(self.numa_nodes, self.cpus, self.kubelet_minor),

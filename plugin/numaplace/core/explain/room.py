@@ -79,7 +79,7 @@ def find_room(node: NodeView, request: Amounts, *, but: Collection[PodKey] = ())
         return Room(0, problem="the kubelet's managers are not known", known=False)
     managed = {name: amount for name, amount in request.items() if name not in node.without_plugin}
     wanted = managed_part(Request.of(managed), model)
-    total = wanted.total
+    total = wanted.total if node.counted(wanted.pod()).containers else {}
     uncounted = tuple(sorted(name for name, amount in request.items() if amount and name not in total))
     now = node.without(but)
     for name, amount in request.items():

@@ -1,21 +1,19 @@
 """Places a container's memory beside its CPUs.
 
 With ``nri.memory: true``, the container is bound to the NUMA nodes of that memory. With ``prefer``, the
-memory is *unbound*: it only counts there, because Linux takes it beside the CPUs. A container that runs on
-the whole shared pool takes unbound memory from every NUMA node, so its memory counts on none.
+memory is *unbound*, and only counts there (``core.managers.memory.unbound``).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 
 from numaplace.core.managers.admission import Hints
 from numaplace.core.managers.cpu.state import CpuState
-from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.kubelet import StatefulProvider
-from numaplace.core.managers.memory.requests import container_requests, is_placed
+from numaplace.core.managers.memory.requests import container_requests
 from numaplace.core.managers.memory.static import MemoryState
+from numaplace.core.managers.memory.unbound import may_have_numa_nodes, with_counted_memory
 from numaplace.core.model.mask import is_subset, mask_of
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import MemoryBlock
@@ -24,23 +22,6 @@ from numaplace.core.pinning.devices import PlannedDevices
 from numaplace.core.pinning.ledger import Holding, Ledger, memory_state
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.util.errors import AllocationError
-
-
-def with_counted_memory(allocator: Allocator, pod: Pod, has_devices: Callable[[Container], bool]) -> Pod:
-    """Return the pod without the containers whose memory is unbound, and will count on no NUMA node."""
-    if not allocator.settings.unbound_memory or not is_placed(pod):
-        return pod
-    return replace(
-        pod,
-        containers=tuple(one for one in pod.containers if _may_have_numa_nodes(pod, one, has_devices)),
-        init_containers=tuple(
-            one for one in pod.init_containers if _may_have_numa_nodes(pod, one, has_devices)
-        ),
-    )
-
-
-def _may_have_numa_nodes(pod: Pod, container: Container, has_devices: Callable[[Container], bool]) -> bool:
-    return exclusive_cpus(pod, container) > 0 or has_devices(container)
 
 
 class NearMemory(StatefulProvider[MemoryState]):
@@ -67,7 +48,7 @@ class NearMemory(StatefulProvider[MemoryState]):
         return super().container_hints(pod, container) if self._counts(pod, container) else {}
 
     def pod_hints(self, pod: Pod) -> Hints:
-        return super().pod_hints(with_counted_memory(self._allocator, pod, self._has_devices))
+        return super().pod_hints(with_counted_memory(pod, self._has_devices) if self._is_unbound else pod)
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
         if not self.state.machine.nodes or not self._counts(pod, container):
@@ -83,7 +64,7 @@ class NearMemory(StatefulProvider[MemoryState]):
             self._count_beside_cpus(pod)
 
     def _counts(self, pod: Pod, container: Container) -> bool:
-        return not self._is_unbound or _may_have_numa_nodes(pod, container, self._has_devices)
+        return not self._is_unbound or may_have_numa_nodes(pod, container, has_devices=self._has_devices)
 
     def _has_devices(self, container: Container) -> bool:
         return self._devices is not None and self._devices.has_located(container)

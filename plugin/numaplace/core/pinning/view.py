@@ -47,4 +47,5 @@ def ledger_view(allocator: Allocator, ledger: Ledger, names: Mapping[PodUid, Pod
         (PodUse(*key, tuple(held)) for key, held in containers.items()),
     )
     policy = AlignmentPolicy(settings.policy, settings.scope, settings.options.max_allowable_numa_nodes)
-    return replace(view.under_nri(), policy=policy, cpu_policy=allocator.cpu)
+    view = view.under_nri(unbound_memory=settings.unbound_memory)
+    return replace(view, policy=policy, cpu_policy=allocator.cpu)

@@ -13,6 +13,7 @@ from numaplace.core.managers.memory.hints import capacity_of
 from numaplace.core.managers.memory.machine import MachineMemory, MemoryTable, NodeMemory
 from numaplace.core.managers.memory.policies import MemoryPolicy, NoneMemoryPolicy
 from numaplace.core.managers.memory.static import MAX_NUMA_NODES, NriMemoryPolicy, StaticMemoryPolicy
+from numaplace.core.managers.memory.unbound import UnboundMemoryPolicy
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.topology import NumaTopology
@@ -66,19 +67,18 @@ def model_of(view: NodeView, options: PolicyOptions | None = None) -> KubeletMod
     if isinstance(cpu, StaticCpuPolicy) and view.nri:
         # The CPUs that numaplace keeps in the shared pool count as reserved.
         cpu = cpu_policy_from(allocatable, cpu.topology, options=cpu.options, static=True)
+    memory = memory_policy_from(
+        allocatable, view.topology, static=bool(allocatable.memory), minor=view.kubelet_minor, nri=view.nri
+    )
+    if isinstance(memory, NriMemoryPolicy) and view.unbound_memory:
+        memory = UnboundMemoryPolicy(memory.machine, memory.capacity, located=view.numa_resources)
     return KubeletModel(
         view.topology,
         None if policy is None else policy.name,
         Scope.CONTAINER if policy is None else policy.scope,
         options or (policy and policy.scoring) or PolicyOptions(),
         cpu,
-        memory_policy_from(
-            allocatable,
-            view.topology,
-            static=bool(allocatable.memory),
-            minor=view.kubelet_minor,
-            nri=view.nri,
-        ),
+        memory,
     )
 
 

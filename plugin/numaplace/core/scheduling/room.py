@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import CPU, MARKER, Amounts, Ids, ResourceName, is_memory
+from numaplace.core.model.names import CPU, Amounts, Ids, ResourceName, is_memory
 from numaplace.core.model.pod import Pod
 from numaplace.core.scheduling.keys import COMPUTE
 from numaplace.core.scheduling.links import FreeLinks
@@ -54,7 +54,7 @@ class Room:
         self._snapshot = snapshot
         self.nodes = snapshot.topology.nodes
         self.claimable = dict(_first_fit_stocks(claims, snapshot))
-        self.devices = {name: _stock(snapshot, name) for name in _located_resources(snapshot)}
+        self.devices = {name: _stock(snapshot, name) for name in view.numa_resources}
         self.devices.update(self.claimable)
         pinned = {block.type for block in view.allocatable.memory if block.size_bytes}
         if view.allocatable.cpus:
@@ -71,7 +71,7 @@ class Room:
             known = claims.pods.get(arrival.pod.key)
             if known is None or not known.containers:
                 self._claim(arrival.pod)
-            self._take(arrival, pack=pack)
+            self._take(Arrival(view.counted(arrival.pod), arrival.numa_nodes), pack=pack)
 
     @property
     def with_pinned_memory(self) -> set[int]:
@@ -143,14 +143,6 @@ def _aligns(view: NodeView) -> bool:
 
 def _free_ids(snapshot: Snapshot, resource: ResourceName) -> Ids:
     return frozenset(snapshot.device_states[resource].table.healthy).difference(snapshot.in_use(resource))
-
-
-def _located_resources(snapshot: Snapshot) -> Iterator[ResourceName]:
-    """Yield the device resources that have NUMA nodes. Others, such as /dev/kvm, need no alignment."""
-    topology = snapshot.topology
-    for name in snapshot.device_states.keys() - {MARKER}:
-        if len(topology.nodes) == 1 or snapshot.usage(name, topology.mask).allocatable:
-            yield name
 
 
 def _stock(snapshot: Snapshot, resource: ResourceName) -> Stock:

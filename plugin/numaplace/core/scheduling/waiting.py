@@ -88,7 +88,7 @@ def outlook_of(
     if has_best_effort_kubelet(view):
         assigned = empty.room.stocks
     rule = _Rule(view, {*assigned, *(empty.room.compute if view.nri else ())})
-    requests = dict(_requests(pod, empty.room.stocks))
+    requests = dict(_requests(view.counted(pod), empty.room.stocks))
     if len(requests) > MAX_CONTAINERS:
         return Outlook(obstacle=f"more than {MAX_CONTAINERS} of its containers have resources to align")
     needs = [rule.need_of(name, amounts) for name, amounts in requests.items()]

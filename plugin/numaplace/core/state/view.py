@@ -13,9 +13,20 @@ from dataclasses import dataclass, field, replace
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
+from numaplace.core.managers.memory.unbound import requests_any, with_counted_memory
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import LocatedResources, kinds_of, locate
-from numaplace.core.model.names import CPU, Amounts, DeviceId, IdsByResource, PodKey, ResourceName, is_memory
+from numaplace.core.model.names import (
+    CPU,
+    MARKER,
+    Amounts,
+    DeviceId,
+    IdsByResource,
+    PodKey,
+    ResourceName,
+    is_memory,
+)
+from numaplace.core.model.pod import Pod
 from numaplace.core.model.podresources import Allocatable, ContainerUse, PodUse
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.claims import Claims
@@ -51,7 +62,7 @@ class NodeView:
     - ``policy`` is ``None`` if the policy is unknown.
     - ``cpu_policy`` has the cores and options of the CPU manager, if they are known.
     - ``machine_memory`` has each NUMA node's physical memory in bytes. It is empty if that was not read.
-    - ``nri`` is true if numaplace manages the CPUs.
+    - ``nri`` is true if numaplace manages the CPUs, and ``unbound_memory`` if ``nri.memory`` is ``prefer``.
     - ``kubelet_minor`` is the kubelet's minor version. It is 0 if the version is unknown or ``nri`` is true.
     - ``located`` says, for each resource, which kind of device it has and where those devices are.
     - ``without_plugin`` has the extended resources that are allocatable in the Node's status but have no
@@ -66,6 +77,7 @@ class NodeView:
     cpu_policy: StaticCpuPolicy | None = None
     machine_memory: Mapping[int, Amounts] = field(default_factory=dict)
     nri: bool = False
+    unbound_memory: bool = False
     kubelet_minor: int = 0
     located: LocatedResources = field(default_factory=dict)
     without_plugin: Amounts = field(default_factory=dict)
@@ -141,6 +153,16 @@ class NodeView:
         """The groups of the kubelet's memory manager (``Snapshot.memory_groups``). numaplace forms none."""
         return frozenset() if self.nri else self.snapshot.memory_groups
 
+    @property
+    def numa_resources(self) -> frozenset[ResourceName]:
+        """The device resources that have NUMA nodes. Others, such as /dev/kvm, need no alignment."""
+        snapshot, topology = self.snapshot, self.topology
+        return frozenset(
+            name
+            for name in snapshot.device_states.keys() - {MARKER}
+            if len(topology.nodes) == 1 or snapshot.usage(name, topology.mask).allocatable
+        )
+
     def with_nri(self, nri: NodeView) -> NodeView:
         """Take CPUs, memory and the policy from ``nri``; keep the devices of this view."""
         own, other = self.snapshot, nri.snapshot
@@ -159,11 +181,16 @@ class NodeView:
             cpu_policy=nri.cpu_policy,
             kubelet_minor=0,
         )
-        return joined.under_nri()
+        return joined.under_nri(unbound_memory=nri.unbound_memory)
 
-    def under_nri(self) -> NodeView:
+    def under_nri(self, *, unbound_memory: bool) -> NodeView:
         """Return the view of a node on which numaplace has assigned the CPUs and memory of these pods."""
-        return replace(self, nri=True, snapshot=with_first_touch(self.snapshot, kinds_of(self.located)))
+        snapshot = with_first_touch(self.snapshot, kinds_of(self.located))
+        return replace(self, nri=True, unbound_memory=unbound_memory, snapshot=snapshot)
+
+    def counted(self, pod: Pod) -> Pod:
+        """Return the pod without the containers that will take nothing from a particular NUMA node."""
+        return with_counted_memory(pod, requests_any(self.numa_resources)) if self.unbound_memory else pod
 
     def with_claims(self, claims: Claims) -> NodeView:
         """Add the DRA devices and the containers that have claimed them.

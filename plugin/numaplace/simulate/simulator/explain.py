@@ -10,11 +10,11 @@ from numaplace.core.explain.cause import Cause, KnownNode, explain_pod
 from numaplace.core.managers.admission import Decision, Scope, is_manager_rejection
 from numaplace.core.managers.cpu.static import exclusive_cpus, pod_exclusive_cpus
 from numaplace.core.managers.memory.requests import container_requests, is_placed, pod_requests
+from numaplace.core.managers.memory.unbound import requests_any, with_counted_memory
 from numaplace.core.model.mask import nodes_of, width
 from numaplace.core.model.names import CPU, MEMORY, Amounts, ResourceName, is_memory
 from numaplace.core.model.pod import ContainerKind, Pod
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.pinning.memory import with_counted_memory
 from numaplace.core.prediction.model import model_of
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.core.state.view import AlignmentPolicy
@@ -161,7 +161,7 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
     if simulator.managers.allocator is not None:
         policy, scope = scenario.placement.policy, scenario.placement.scope
         options = plugin
-        view = view.under_nri()
+        view = view.under_nri(unbound_memory=scenario.placement.unbound_memory)
     view = replace(view, policy=AlignmentPolicy(policy, scope))
     model = model_of(view, options)
     if simulator.managers.allocator is None:
@@ -214,7 +214,8 @@ def _explained(
     if managers.allocator is not None:
         located = aligned_resources(decision.hints)
         options = managers.allocator.settings.options_for(pod, located)
-        counted = with_counted_memory(managers.allocator, pod, lambda one: any(map(one.limits.get, located)))
+        if managers.allocator.settings.unbound_memory:
+            counted = with_counted_memory(pod, requests_any(located))
     needs = _needs(pod, decision.container, counted=counted)
     view_of = partial(_decision, pod, needs=needs, use=use, topology=managers.topology, policy=policy)
     steered = next((one for one in created.steering if one.container == decision.container), None)

@@ -17,11 +17,18 @@ import pytest
 from daemon_site import GPU, MACHINE, VF, build_site, fetch, pod, until
 from doubles.runtime import FakeRuntime
 from nri_site import PATIENT_RUNTIME, Node, page
+from numaplace.adapters.apiserver.objects import read_pod
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import Container, Resources
 from numaplace.api.state import State
+from numaplace.core.explain.cause import KnownNode, explain_pod
+from numaplace.core.explain.room import find_room
 from numaplace.core.pinning.annotation import ANNOTATION
 from numaplace.core.pinning.lifecycle import assign
+from numaplace.core.prediction.model import model_of
+from numaplace.core.scheduling.room import Arrival
+from numaplace.core.scheduling.waiting import outlook_of
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.features.pinning.exclusive import ExclusiveCpus
 from numaplace.daemon.features.pinning.holdings import Holdings
 from numaplace.demo.emulator import ContainerSpec
@@ -517,6 +524,45 @@ async def test_prefer_counts_no_container_that_runs_on_the_whole_shared_pool(nod
         assert ("pod", "memory") not in await complaints(served)
     async with node.recipe(memory="prefer") as served:
         assert await counted_gib(served) == counted
+
+
+def pending(*limits):
+    containers = [{"name": f"c{n}", "resources": {"limits": one}} for n, one in enumerate(limits)]
+    metadata = {"name": "pending", "namespace": "default", "uid": "pending"}
+    return read_pod(msgspec.json.encode({"metadata": metadata, "spec": {"containers": containers}}))
+
+
+async def views_with_10_gib_free_on_each(node, served):
+    for name in "ab":
+        await node.launch(name, box("main", 1, gib=20))
+    _, text = await fetch(served.node.port, State.PATH)
+    return served.node.services.view(), msgspec.json.decode(text, type=State).view()
+
+
+@pytest.mark.parametrize("scope", ["pod", "container"])
+@pytest.mark.parametrize("memory", [True, "prefer"])
+async def test_predictions_count_a_pending_pods_memory_only_if_the_daemon_will(node, memory, scope):
+    shared, small = {"cpu": "3.5", "memory": "16Gi"}, {"cpu": "1", "memory": "4Gi", VF: "1"}
+    is_bound = memory is True
+    cases = [
+        (pending(shared), is_bound),
+        (pending(shared, small), is_bound),
+        (pending(shared | {VF: "1"}), True),
+        (pending(shared | {"cpu": "3"}), True),
+    ]
+    async with node.recipe(memory=memory, scope=scope) as served:
+        views = await views_with_10_gib_free_on_each(node, served)
+    for view in views:
+        strict = replace(model_of(view), policy=PolicyName.SINGLE_NUMA_NODE)
+        outlook = partial(outlook_of, view=view, assigned=[VF], pack=False)
+        for spec, is_split in cases:
+            assert bool(outlook(spec, arrivals=()).split) == is_split
+            if VF in spec.effective_limits:
+                assert explain_pod(KnownNode(strict, view), spec).admitted != is_split
+        later = pending({"cpu": "1", "memory": "8Gi"})
+        assert bool(outlook(later, arrivals=[Arrival(pending(shared))]).split) == is_bound
+        assert bool(find_room(view, {"memory": 16 * GIB}).leaving) == is_bound
+        assert find_room(view, {"cpu": 3, "memory": 16 * GIB}).leaving
 
 
 async def test_unbound_memory_follows_a_resize(node):
