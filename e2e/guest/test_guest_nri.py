@@ -100,7 +100,9 @@ def test_a_full_numa_node_gets_a_pod_killed_only_if_memory_is_bound(
     site.guest.agent.shell("sync; echo 3 >/proc/sys/vm/drop_caches")
     earlier_kills = kernel_count(site, "/proc/vmstat", "oom_kill")
 
-    pinned = run_toucher(site, {"limits": {"cpu": "1", "memory": "500Mi"}}, "any", FIRST_MIB, LATER_MIB)
+    # With a VF, the pod is planned at its admission. An emulated plan can exceed the runtime's shorter limit.
+    limits = {"cpu": "1", "memory": "500Mi", NET: "1"}
+    pinned = run_toucher(site, {"limits": limits}, "any", FIRST_MIB, LATER_MIB)
     alone = node.bound(pinned)
     assert (alone.cpus, alone.memory_nodes) == ({1}, {0} if change else {0, 1})
     assert alone.pages[0] > 0.9 * sum(alone.pages.values())
