@@ -87,9 +87,11 @@ def kernel_count(site: Site, file: str, name: str) -> int:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(("change", "kills"), [({}, 0), ({"memory": True}, 1)], ids=["recipe", "bound"])
+@pytest.mark.parametrize(
+    ("change", "kills"), [({}, False), ({"memory": True}, True)], ids=["recipe", "bound"]
+)
 def test_a_full_numa_node_gets_a_pod_killed_only_if_memory_is_bound(
-    site: Site, report: Report, change: dict[str, object], kills: int
+    site: Site, report: Report, change: dict[str, object], kills: bool
 ) -> None:
     recipe, node = yaml_block("nri:")["config"], site.node
     recipe["nri"] |= {"reservedCPUs": "0,3", **change}
@@ -114,11 +116,12 @@ def test_a_full_numa_node_gets_a_pod_killed_only_if_memory_is_bound(
     )
     wait_until_touched(site, pinned, LATER_MIB)
 
-    killed = kernel_count(site, "/proc/vmstat", "oom_kill") - earlier_kills
+    # With memory.oom.group, the kernel can count one process twice.
+    killed = kernel_count(site, "/proc/vmstat", "oom_kill") > earlier_kills
     pages = node.bound(pinned).pages
     report.lines.append(
         f"nri.memory {recipe['nri']['memory']}: pages by NUMA node {dict(alone.pages)} alone, "
-        f"{dict(pages)} beside a Burstable pod of {free_mib} MiB; {killed} killed"
+        f"{dict(pages)} beside a Burstable pod of {free_mib} MiB; killed: {killed}"
     )
     assert killed == kills
     assert (pages[1] > 0.1 * sum(pages.values())) == (not kills)
