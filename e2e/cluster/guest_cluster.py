@@ -12,6 +12,7 @@ import shutil
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from pathlib import Path
 from typing import TypeVar
 
@@ -115,17 +116,21 @@ class GuestCluster:
         return container_output(self.guest.agent.read(path))
 
     def wait_until_calm(self) -> None:
-        """Wait until CPU 0 has time to spare. A daemon that has just started would miss a turn's deadline."""
+        """Wait until CPU 0 has had time to spare in three periods in a row, of about four seconds each.
+
+        A busy kubelet needs more than the second that steering allows it for a device list. After a boot, it
+        works in bursts, so one calm period is not enough.
+        """
         samples: list[tuple[int, int]] = []
 
         def is_calm() -> bool:
             _, *ticks = self.guest.agent.read("/proc/stat").splitlines()[1].split()
             idle, total = int(ticks[3]), sum(map(int, ticks))
             samples.append((idle, total))
-            idle_before, total_before = samples[-3:][0]
-            return len(samples) >= 3 and idle - idle_before > _CALM_SHARE * (total - total_before)
+            shares = [(end[0] - start[0]) / (end[1] - start[1]) for start, end in pairwise(samples[-7::2])]
+            return len(shares) == 3 and min(shares) > _CALM_SHARE
 
-        wait(is_calm, "the guest's CPU 0 to be partly idle", detail=lambda: samples[-3:])
+        wait(is_calm, "the guest's CPU 0 to be partly idle", detail=lambda: samples[-7:])
 
     def start_node(self) -> None:
         """Do the work of a node's boot scripts."""
