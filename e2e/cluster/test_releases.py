@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
@@ -15,7 +16,7 @@ from cluster.builds import built
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
 from cluster.large_node import ALL
 from cluster.manual import wait_until_attached
-from cluster.pod_stream import ADMITTED, stream_of_pods, wait_for_new_pod
+from cluster.pod_stream import ADMITTED, PODS_AT_ONCE, stream_of_pods, wait_for_new_pod
 from cluster.releases import RELEASES, released_chart, releases_since
 from cluster.testsite import NodeSite
 from harness.hardware import NVIDIA, SOURCES, VF
@@ -37,6 +38,11 @@ BOUND_MEMORY = {
 _BUNDLES = Path("/run/containerd/io.containerd.runtime.v2.task/k8s.io")
 
 pytestmark = pytest.mark.timeout(900)
+
+NO_MARKER = (
+    "Pod was rejected: Allocate failed due to no healthy devices present; "
+    f"cannot allocate unhealthy devices {MARKER}, which is unexpected"
+)
 
 
 def install(fresh: Fresh, release: str, config: dict[str, object], *, tag: str = "", **more: object) -> None:
@@ -314,8 +320,13 @@ def upgrade_and_roll_back(
                 wait_for_new_pod(outcomes)
                 check(node)
 
-    print(f"pods on each node: {[len(outcomes) for outcomes in streams]}")
-    assert [set(outcomes) for outcomes in streams] == [{ADMITTED}] * len(nodes)
+    newer, older = map(Counter, streams)
+    print(f"pods on the newer kubelet: {dict(newer)}; on the older: {dict(older)}")
+    if MARKER in stream_limits:
+        # Before 1.37, the old daemon's exit also disconnects the new daemon (docs/upgrade.md). The gate
+        # cannot hold back the pods that it has already allowed.
+        assert older.pop(NO_MARKER, 0) <= PODS_AT_ONCE * len(steps)
+    assert set(newer) == set(older) == {ADMITTED}
     assert fresh.plugin_containers(*operators) == plugins
 
 
