@@ -7,7 +7,6 @@ guest to the bridge of machine.sh.
 from __future__ import annotations
 
 import contextlib
-import json
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
@@ -107,8 +106,8 @@ class GuestCluster:
         slow = {f"numaplace {verb} ": f"numaplace {verb} {_PATIENCE} " for verb in ("scenario", "doctor")}
         return Commands(self.shell, document, heading, {"worker-1": WORKER.name, "/usr/local/": "", **slow})
 
-    def inspect(self) -> Json:
-        return json.loads(self.shell(f"kubectl numaplace inspect {_PATIENCE} {WORKER.name} -o json").out)
+    def inspect(self, flags: str = "") -> str:
+        return self.shell(f"kubectl numaplace inspect {_PATIENCE} {WORKER.name} {flags}").out
 
     def log(self, pod: Json, *, restarts: int = 0) -> str:
         """Return a pod's output after that many restarts. ``kubectl logs`` would keep the guest busy."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections import Counter
 
@@ -176,7 +177,7 @@ class Workloads:
                 set(container["cpus"]),
                 {vf for one in container["devices"] if one["resource"] == VF for vf in one["ids"]},
             )
-            for pod in self._cluster.inspect()["pods"]
+            for pod in json.loads(self._cluster.inspect("-o json"))["pods"]
             for container in pod["containers"]
             if pod["namespace"] == "default"
         }

@@ -111,6 +111,7 @@ def test_story_3_database_replicas_are_spread(cluster: GuestCluster, workloads: 
     assert sorted(workloads.homes("database").values()) == [0, 1]
     assert all(limits_of(pod)[MARKER] == "1" for pod in workloads.pods().values())
     workloads.check_inspect()
+    print(cluster.inspect())
 
 
 def test_a_reset_replaces_marked_pods_and_keeps_an_opted_out_pod(
