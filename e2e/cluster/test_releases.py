@@ -313,6 +313,7 @@ def upgrade_and_roll_back(
     with ExitStack() as stack:
         streams = [stack.enter_context(stream_of_pods(fresh, node, stream_limits)) for node in nodes]
         for command, version in steps:
+            assert {outcome for outcomes in streams for outcome in outcomes} <= {ADMITTED}
             fresh.shell(f"helm {command} -n numaplace")
             wait_for_daemons(fresh, version)
             for node, outcomes in zip(nodes, streams, strict=True):
@@ -322,10 +323,9 @@ def upgrade_and_roll_back(
 
     newer, older = map(Counter, streams)
     print(f"pods on the newer kubelet: {dict(newer)}; on the older: {dict(older)}")
-    if MARKER in stream_limits:
-        # Before 1.37, the old daemon's exit also disconnects the new daemon (docs/upgrade.md). The gate
-        # cannot hold back the pods that it has already allowed.
-        assert older.pop(NO_MARKER, 0) <= PODS_AT_ONCE * len(steps)
+    if MARKER in stream_limits and release == "0.10.0":
+        # In the rollback, that release allows pods before the old daemon's exit has disconnected it.
+        assert older.pop(NO_MARKER, 0) <= PODS_AT_ONCE
     assert set(newer) == set(older) == {ADMITTED}
     assert fresh.plugin_containers(*operators) == plugins
 

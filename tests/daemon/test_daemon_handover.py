@@ -11,6 +11,7 @@ from contextlib import AsyncExitStack, closing
 from dataclasses import replace
 
 import pytest
+from attach_site import attach_site
 from cluster_site import env_of, free
 from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, fetch, http_anywhere, pod, until
 from doubles.runtime import FakeRuntime
@@ -97,6 +98,39 @@ async def test_the_second_daemon_is_ready_and_changes_nothing_until_the_first_on
         assert (pods.rejected, state(new), new.log.troubles) == ([], "serving", [])
         assert new.count("numaplace_decisions_total") > 0
         assert await new.page("/readyz") == (200, "ready\n")
+
+
+@pytest.mark.parametrize(("version", "meanwhile"), [("v1.34.3", "unavailable"), ("v1.37.2", "allow")])
+async def test_no_pod_is_allowed_while_the_old_daemons_exit_would_reject_it(
+    site, api, old, monkeypatch, version, meanwhile
+):
+    passed_on, may_exit, pass_on = asyncio.Event(), asyncio.Event(), handover.Handover.pass_on
+
+    async def pass_on_and_stay(self):
+        await pass_on(self)
+        passed_on.set()
+        await may_exit.wait()
+
+    async def verdict(devices):
+        return (await turn(new, pod("gated", devices), check=True))["verdict"]
+
+    async def is_allowed():
+        return await verdict({VF: 1}) == "allow"
+
+    monkeypatch.setattr(handover.Handover, "pass_on", pass_on_and_stay)
+    async with attach_site(site, api) as node:
+        node.set_version(version)
+        await old.enter_async_context(site.serving(resources=ONLY_VF))
+        async with node.serving(resources=ONLY_VF, gate={"serviceAccount": "numaplace/gate"}) as new:
+            await until(lambda: new.node.services.probe.known.version)
+            exiting = asyncio.create_task(old.aclose())
+            await passed_on.wait()
+            verdicts = [await verdict({VF: 1}), await verdict({})]
+            may_exit.set()
+            await exiting
+            assert verdicts == [meanwhile, "allow"]
+            await until(is_allowed)
+            assert len(site.kubelet.registrations) == (2 if meanwhile == "allow" else 3)
 
 
 async def test_a_vendor_plugin_is_passed_on_with_its_health_events(site, old):

@@ -106,8 +106,12 @@ async def test_after_a_handover_on_an_old_kubelet_it_registers_again_without_a_p
         await settled(kubelet, old, registrations=1)
         async with running(new):
             await until(lambda: len(kubelet.accepted) == 2 and kubelet.last.lists)
+            await until(lambda: new.registrar.is_provisional)
+            assert not old.registrar.is_provisional
             await first.aclose()
             await until(lambda: new.registrar.registrations == 2)
+            await until(lambda: len(kubelet.accepted) == 3 and kubelet.last.lists)
+            assert not new.registrar.is_provisional
 
 
 async def test_a_repair_that_the_old_kubelet_drops_before_its_stream_is_repeated(short_dir, kubelet):
@@ -121,6 +125,7 @@ async def test_a_repair_that_the_old_kubelet_drops_before_its_stream_is_repeated
             kubelet.abandon_streams = True
             await first.aclose()
             await until(lambda: new.registrar.registrations == 3)
+            assert new.registrar.is_provisional
 
 
 async def test_a_retired_registrar_leaves_a_restarted_kubelet_to_its_successor(short_dir, kubelet):

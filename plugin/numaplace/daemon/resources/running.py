@@ -110,6 +110,11 @@ class RunningResource:
         return self._endpoint.registered and self._service.board.shown
 
     @property
+    def is_provisional(self) -> bool:
+        """See ``Registrar.is_provisional``."""
+        return self._registrar.is_provisional
+
+    @property
     def _endpoint(self) -> FrontRegistration | Registrar:
         return self._in_front or self._registrar
 

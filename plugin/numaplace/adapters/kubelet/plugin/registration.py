@@ -32,6 +32,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import random
 import time
 from collections.abc import Awaitable, Callable
@@ -137,10 +138,21 @@ class Registrar:
         self._registrations = 0
         self._retired = False
         self._is_repairing = False
+        self._expects_repair_until = -math.inf
 
     @property
     def registered(self) -> bool:
         return self._registered
+
+    @property
+    def is_provisional(self) -> bool:
+        """Whether a kubelet before 1.37 may be about to drop the registration that it has accepted.
+
+        That is so from a registration beside a former server until the stream of the repair has opened.
+        """
+        if not self._registered or self._server is None:
+            return False
+        return not self._server.streams or self._clock() < self._expects_repair_until
 
     @property
     def registrations(self) -> int:
@@ -225,6 +237,10 @@ class Registrar:
         overlaps = (former is not None and former.streams > 0) or some_listener(
             self._watch.directory, pattern, but=None if former is None else former.path
         )
+        may_need_repair = overlaps and not self._is_repairing
+        self._expects_repair_until = (
+            self._clock() + self._times.stable_seconds if may_need_repair else -math.inf
+        )
         server = await self._register(kubelet)
         if server is None:
             return False
@@ -243,7 +259,7 @@ class Registrar:
         self._registered = False
         _LOG.info("registration lost", extra={"resource": self._handler.resource, "reason": reason})
         stable = self._clock() - accepted_at >= self._times.stable_seconds
-        if reason == STREAM_ENDED and overlaps and not (stable or self._is_repairing):
+        if reason == STREAM_ENDED and may_need_repair and not stable:
             # Repair only once in a row. Otherwise two daemons that do not share their lock files would
             # displace each other at full speed.
             self._is_repairing = True
