@@ -87,7 +87,8 @@ def test_the_example_daemon_set_serves_and_packs(site: Site, shell: Shell) -> No
 def test_the_rendered_chart_runs_with_its_gate(site: Site, shell: Shell) -> None:
     values = merged(example("values.yaml"), site.values("most-allocated"))
     (shell.folder / "values.yaml").write_text(yaml.safe_dump(values))
-    Commands(shell, "docs/install.md", "As a plain DaemonSet", {}).run()
+    version = site.api.get("/version")["gitVersion"]
+    Commands(shell, "docs/install.md", "As a plain DaemonSet", {"1.37.0": version}).run()
     site.wait_rolled_out()
     shell("kubectl -n numaplace rollout status deployment/numaplace-gate")
 
