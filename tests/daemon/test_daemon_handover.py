@@ -17,6 +17,7 @@ from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, fetch, http_anywh
 from doubles.runtime import FakeRuntime
 from forked_daemon import forked_daemon
 from nri_site import PATIENT_RUNTIME, Node
+from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.kubelet.sockets import socket_name
 from numaplace.daemon import handover
@@ -98,6 +99,24 @@ async def test_the_second_daemon_is_ready_and_changes_nothing_until_the_first_on
         assert (pods.rejected, state(new), new.log.troubles) == ([], "serving", [])
         assert new.count("numaplace_decisions_total") > 0
         assert await new.page("/readyz") == (200, "ready\n")
+
+
+async def test_the_second_daemon_is_not_ready_before_it_can_use_the_api_server(site, api, monkeypatch):
+    may_import, do_import = asyncio.Event(), ApiClient._import
+
+    async def import_slowly(self):
+        await may_import.wait()
+        await do_import(self)
+
+    async def is_ready():
+        return (await new.page("/readyz"))[0] == 200
+
+    monkeypatch.setattr(ApiClient, "_import", import_slowly)
+    async with site.serving(), site.serving(wait=False, http=http_anywhere(), env=env_of(site, api)) as new:
+        assert await new.page("/readyz") == (503, "the client of the API server is still loading\n")
+        may_import.set()
+        await until(is_ready)
+        assert new.node.services.cluster.client.is_imported
 
 
 @pytest.mark.parametrize(("version", "meanwhile"), [("v1.34.3", "unavailable"), ("v1.37.2", "allow")])

@@ -146,3 +146,16 @@ async def test_many_strangers_cause_few_lists(api, client):
         await peers.account_has("gate", f"10.0.1.{number % 200}")
         clock.now += 0.1
     assert len(api.requests) < 20
+
+
+async def test_the_gate_is_recognized_as_soon_as_a_slow_import_has_ended(api, client, monkeypatch):
+    api.objects.by_path[PODS] = {"items": [pod(spec={"serviceAccountName": "gate"})]}
+    clock = Clock()
+    peers = Peers(client, Account(), clock)
+    with monkeypatch.context() as importing:
+        importing.setattr(client, "_import", asyncio.Event().wait)
+        importing.setattr("numaplace.adapters.apiserver.peers.LIST_SECONDS", 0)
+        for _ in range(20):
+            assert not await peers.account_has("infra/gate", "10.0.0.6")
+            clock.now += 1
+    assert await peers.account_has("infra/gate", "10.0.0.6")

@@ -42,6 +42,7 @@ class ApiClient:
     """Calls one API server. Every failure raises a ``PeerError`` with one of the codes in ``responses``.
 
     ``importing`` returns a context manager, which is held while the ``kubernetes`` package is imported.
+    Requests wait until ``is_imported``, which can take 20 seconds on a node whose cores are all busy.
     """
 
     def __init__(
@@ -56,7 +57,7 @@ class ApiClient:
         self._user_agent = user_agent
         self._limits = limits or Limits()
         self._importing = importing
-        self._imported = False
+        self.is_imported = False
         self._opening = asyncio.Lock()
         self._session: Session | None = None
         self._renew_at = 0.0
@@ -117,15 +118,15 @@ class ApiClient:
             self._session = None
 
     async def _import(self) -> None:
-        if self._imported:
+        if self.is_imported:
             return
         async with self._opening:
-            if not self._imported:
+            if not self.is_imported:
                 # Call ``import_module`` even if the module is in ``sys.modules``. A module is listed there
                 # while another thread is still importing it, and the call waits for that import.
                 async with nullcontext() if _LIBRARY in sys.modules else self._importing():
                     await in_thread(lambda: importlib.import_module(_LIBRARY), name="imports")
-                self._imported = True
+                self.is_imported = True
 
     async def _send(
         self,
