@@ -140,8 +140,9 @@ async def test_no_pod_is_allowed_while_the_old_daemons_exit_would_reject_it(
     async with attach_site(site, api) as node:
         node.set_version(version)
         await old.enter_async_context(site.serving(resources=ONLY_VF))
-        async with node.serving(resources=ONLY_VF, gate={"serviceAccount": "numaplace/gate"}) as new:
-            await until(lambda: new.node.services.probe.known.version)
+        kubelet = {**site.document()["kubelet"], "configFile": str(site.kubelet_file())}
+        async with node.serving(resources=ONLY_VF, kubelet=kubelet, gate={"serviceAccount": "gate"}) as new:
+            await until(lambda: new.node.services.probe.latest.version)
             exiting = asyncio.create_task(old.aclose())
             await passed_on.wait()
             verdicts = [await verdict({VF: 1}), await verdict({})]
