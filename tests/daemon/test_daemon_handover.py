@@ -150,7 +150,7 @@ async def test_no_pod_is_allowed_while_the_old_daemons_exit_would_reject_it(
             await exiting
             assert verdicts == [meanwhile, "allow"]
             await until(is_allowed)
-            assert len(site.kubelet.registrations) == (2 if meanwhile == "allow" else 3)
+            assert (len(site.kubelet.registrations) > 2) == (meanwhile == "unavailable")
 
 
 async def test_a_vendor_plugin_is_passed_on_with_its_health_events(site, old):

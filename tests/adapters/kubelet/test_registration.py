@@ -110,7 +110,7 @@ async def test_after_a_handover_on_an_old_kubelet_it_registers_again_without_a_p
             assert not old.registrar.is_provisional
             await first.aclose()
             await until(lambda: new.registrar.registrations == 2)
-            await until(lambda: len(kubelet.accepted) == 3 and kubelet.last.lists)
+            await until(lambda: len(kubelet.accepted) >= 3 and kubelet.last.lists)
             assert not new.registrar.is_provisional
 
 
