@@ -83,6 +83,17 @@ async def test_only_a_running_pod_of_our_account_is_one(
     }
 
 
+@pytest.mark.parametrize("addresses", [("10.0.0.6", "fd00::6"), ("fd00::6", "10.0.0.6")])
+@pytest.mark.parametrize("host_network", [False, True])
+async def test_a_dual_stack_gate_is_known_by_both_addresses(api, client, addresses, host_network) -> None:
+    spec = {"serviceAccountName": "gate", "hostNetwork": host_network}
+    gate = pod(spec=spec, podIP=addresses[0], podIPs=[{"ip": one} for one in addresses])
+    api.objects.by_path[PODS] = {"items": [gate]}
+    peers = Peers(client, Account(), Clock())
+    assert [await peers.account_has("gate", one) for one in addresses] == [not host_network] * 2
+    assert not await peers.account_has("gate", "fd00::7")
+
+
 async def test_the_api_server_is_not_asked_again_and_again(api: FakeApiServer, client: ApiClient) -> None:
     api.objects.by_path[PODS] = {"items": [pod()]}
     clock = Clock()
