@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import configparser
 import json
 import re
@@ -30,6 +31,7 @@ CONFIG_KEYS = {field.key for field in fields_of(Config)}
 _FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _CODE = re.compile(r"`[^`\n]+`")
 _LINK = re.compile(r"\]\(([^)\s]+)\)")
+_SECTION = re.compile(r'(?<![\w/])(docs/[\w/-]+\.md)(?:#([\w-]+)|, "?([A-Z][\w -]*))?')
 _HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 
 
@@ -133,9 +135,11 @@ def test_commands_of_unit_and_daemonset_are_understood(manifests: dict[str, dict
 
 def anchors(document: Path) -> set[str]:
     """The anchors that GitHub gives to headings: lower case, no punctuation, hyphens for spaces."""
-    text = _FENCE.sub("", document.read_text())
-    titles = (re.sub(r"[^\w\- ]", "", title.lower()) for title in _HEADING.findall(text))
-    return {title.strip().replace(" ", "-") for title in titles}
+    return set(map(_anchor, _HEADING.findall(_FENCE.sub("", document.read_text()))))
+
+
+def _anchor(title: str) -> str:
+    return re.sub(r"[^\w\- ]", "", title.lower()).strip().replace(" ", "-")
 
 
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda document: str(document.relative_to(ROOT)))
@@ -152,17 +156,48 @@ def test_relative_links_lead_somewhere(document: Path) -> None:
     assert not broken
 
 
-def test_anchors_that_messages_and_values_name_exist() -> None:
+def missing_sections(text: str) -> Iterator[str]:
+    """Yield each ``docs/PAGE.md``, ``docs/PAGE.md#anchor`` or ``docs/PAGE.md, Heading`` that is not there."""
+    for found in _SECTION.finditer(text):
+        page, anchor, words = ROOT / found[1], found[2], found[3]
+        # The sentence may continue after a heading.
+        if (
+            not page.exists()
+            or (anchor and anchor not in anchors(page))
+            or (words and not any(f"{_anchor(words)}-".startswith(f"{one}-") for one in anchors(page)))
+        ):
+            yield found[0]
+
+
+def texts_of(file: Path) -> list[str]:
+    """Return a file's text, or the strings of a module, in which the parser joins continued lines."""
+    text = file.read_text()
+    if file.suffix != ".py" or "docs/" not in text:
+        return [text]
+    constants = (one.value for one in ast.walk(ast.parse(text)) if isinstance(one, ast.Constant))
+    return [one for one in constants if isinstance(one, str)]
+
+
+def test_sections_that_messages_and_values_name_exist() -> None:
     patterns = (
         "plugin/**/*.py",
+        "kubectl-plugin/**/*.py",
+        "hack/dashboard/*.py",
         "charts/numaplace/templates/*.*",
         "charts/*/values.yaml",
+        "docs/examples/*.*",
         "tests/cases/released/*/values.yaml",
     )
-    text = "".join(file.read_text() for pattern in patterns for file in ROOT.glob(pattern))
-    named = set(re.findall(r"(docs/[\w/-]+\.md)#([\w-]+)", text))
-    assert named
-    assert [(page, anchor) for page, anchor in named if anchor not in anchors(ROOT / page)] == []
+    texts = [text for pattern in patterns for file in ROOT.glob(pattern) for text in texts_of(file)]
+    in_the_values_of_0_2_0 = 'docs/relay.md, "Turn it on'
+    assert [name for text in texts for name in missing_sections(text)] == [in_the_values_of_0_2_0]
+
+
+@pytest.mark.parametrize(
+    "name", ["docs/gone.md", "docs/relay.md#gone", "docs/relay.md, Gone", 'docs/relay.md, "Limitsx']
+)
+def test_a_missing_section_is_found(name: str) -> None:
+    assert list(missing_sections(f"see docs/relay.md, Limits and ({name})")) == [name]
 
 
 def kep_rows() -> Iterator[str]:

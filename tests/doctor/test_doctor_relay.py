@@ -136,6 +136,28 @@ async def test_a_redirected_plugin_beside_a_daemon_without_a_relay(running):
     assert advice.startswith("kubectl numaplace restart-plugins worker-1 (")
 
 
+@pytest.mark.parametrize(
+    ("resource", "remedy"),
+    [
+        ("example.com/new", "add example.com/new to relay.accept"),
+        ("gpu", "another name, such as example.com/device"),
+        ("example.com/own", "stop the plugin, or"),
+        ("intel.com/taken", "stop one of the two plugins"),
+        ("intel.com/one_too_many", "resources: [{name: intel.com/one_too_many, relay: {}}]"),
+    ],
+)
+async def test_each_cause_of_a_parked_registration_has_its_remedy(running, resource, remedy):
+    status = RelayStatus(
+        DIRECTORY,
+        listening=True,
+        resources=(VendorPlugin("intel.com/taken", "first.sock", "serving"),),
+        parked=(IgnoredRegistration(resource, "x.sock", "the cause"),),
+    )
+    own = [{"name": "example.com/own", "sriov": {"drivers": ["iavf"]}}]
+    report = await examined(running, status, resources=own, relay={"accept": ["intel.com/*"]})
+    assert remedy in report.warning("relay", "registration-parked").advice
+
+
 async def test_many_parked_registrations_and_faults(running: Patient) -> None:
     parked = tuple(
         IgnoredRegistration(f"example.com/r{number}", "x.sock", "not wanted") for number in range(12)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from numaplace.api.steering import GateUse, Steering, UnsteeredPods
 from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.checks.turns import turns
@@ -22,6 +23,17 @@ async def test_a_gate_or_a_marker_that_cannot_act_is_reported(patient):
     assert "marker-without-gate" in warnings(await patient.facts(gate={"marker": True}))
     facts = await patient.facts(gate={"serviceAccount": "gate"}, cluster={"enabled": False})
     assert "turns-unavailable" in warnings(facts)
+
+
+@pytest.mark.parametrize("has_labels", [False, True])
+async def test_the_advice_for_denied_pods_leads_to_the_cause(patient, has_labels):
+    cluster = {"enabled": True, "fitLabels": has_labels}
+    facts = await patient.facts(gate={"serviceAccount": "gate"}, cluster=cluster, http=HTTP)
+    steering = Steering("auto", gate=GateUse(denied_pods=("team/wide", "other/wider")))
+    findings = turns(replace(facts, daemon=DaemonFact("", steering=steering)))
+    (text,) = (one.advice for one in findings if one.code == "pods-denied")
+    assert "  kubectl numaplace explain -n team wide" in text.splitlines()
+    assert ("set cluster.fitLabels" in text) is not has_labels
 
 
 async def test_the_daemon_s_counts_are_judged(patient):
