@@ -1,4 +1,4 @@
-# The steps of a release (CONTRIBUTING.md, "Releases"). `make dist` writes dist/, and `make publish` pushes from there.
+# The steps of a release (RELEASING.md). `make dist` writes dist/, and `make publish` pushes from there.
 OWNER    ?=
 REGISTRY ?= ghcr.io
 SOURCE   ?= https://github.com/$(OWNER)/numaplace

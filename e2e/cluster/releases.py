@@ -1,4 +1,4 @@
-"""The releases, from their table in CONTRIBUTING.md.
+"""The releases, from their table in RELEASING.md.
 
 As a program, it prints the commits whose images the tests need: all, or those of the versions in
 ``NUMAPLACE_E2E_RELEASES``.
@@ -23,7 +23,7 @@ class Release(NamedTuple):
 
 RELEASES = {
     version: Release(commit, reported or version)
-    for version, reported, commit in re.findall(_ROW, (_REPOSITORY / "CONTRIBUTING.md").read_text())
+    for version, reported, commit in re.findall(_ROW, (_REPOSITORY / "RELEASING.md").read_text())
 }
 
 

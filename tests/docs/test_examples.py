@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "docs/examples"
 DOCUMENTS = sorted(
     path
-    for folder in (".", "docs", "docs/internals", "e2e", "e2e/*", "proto")
+    for folder in (".", "docs", "docs/internals", "e2e", "e2e/*", "proto", "tests")
     for path in ROOT.glob(f"{folder}/*.md")
 )
 CONFIG_KEYS = {field.key for field in fields_of(Config)}
