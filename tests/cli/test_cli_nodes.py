@@ -1,4 +1,4 @@
-"""The strategy that ``numaplace nodes`` shows for each resource."""
+"""The strategy that ``numaplace nodes`` shows for each resource, and the features that are off."""
 
 import io
 import json
@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import msgspec
 import pytest
-from numaplace.api.state import State, numa_nodes_of
+from numaplace.api.state import InactiveFeature, State, numa_nodes_of
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.core.model.names import MARKER, Strategy
@@ -48,3 +48,20 @@ def test_a_resource_shows_the_strategy_that_places_it(tmp_path, policy, daemon, 
     assert (strategies["cpu"], strategies[GPU]) == (cpu, gpu)
     assert main(["nodes", "--daemons", str(tmp_path / "daemons")], console) == 0
     assert console.out.getvalue().splitlines()[-1].split()[-1] == (gpu or "-")
+
+
+def test_a_feature_that_is_off_is_named_with_its_nodes_and_its_cause(tmp_path):
+    view = Simulator(parse_scenario(NODE, source="node")).node.view()
+    state = State("0", numa_nodes_of(view.topology), strategy=SPREAD).with_view(view, created_seconds={})
+    breaker = "the circuit breaker is open"
+    causes = {"n1": breaker, "n2": None, "n3": breaker, "n4": "the kubelet is not tested"}
+    with (tmp_path / "daemons").open("w") as daemons:
+        for node, cause in causes.items():
+            off = (InactiveFeature("steering", cause),) if cause else ()
+            print(node, msgspec.json.encode(msgspec.structs.replace(state, off=off)).decode(), file=daemons)
+    console = Console(out=io.StringIO(), err=io.StringIO(), env={})
+    assert main(["nodes", "--daemons", str(tmp_path / "daemons")], console) == 0
+    assert console.out.getvalue().splitlines()[-2:] == [
+        "steering is off on n1, n3: the circuit breaker is open",
+        "steering is off on n4: the kubelet is not tested",
+    ]

@@ -105,6 +105,16 @@ def test_nri_memory_is_a_switch_with_a_third_value(text, value):
     assert at(load_config(None, env={setting.env: text}, flags={}).config, setting.key) == value
 
 
+@pytest.mark.parametrize("setting", SCALARS, ids=lambda setting: setting.flag)
+def test_only_a_switch_may_lack_its_value(setting, capsys):
+    if setting.allowed.startswith(("true or false", "true, false, prefer")):
+        assert vars(run.parser().parse_args([setting.flag]))[setting.key] == "true"
+    else:
+        with pytest.raises(SystemExit, match="2"):
+            run.parser().parse_args([setting.flag])
+        assert f"{setting.flag}: expected one argument" in capsys.readouterr().err
+
+
 def test_names_are_the_kubelets_own_where_it_has_them():
     assert flag_of("preferClosestNUMANodes") == "--prefer-closest-numa-nodes"
     assert flag_of("followCPUs") == "--follow-cpus"

@@ -29,6 +29,13 @@ def homes(directory, document):
     return [numa for step in steps for one in step["containers"] for numa in one["affinity"]]
 
 
+def explained(directory, document, *options):
+    file, out = directory / "explained.json", io.StringIO()
+    file.write_text(json.dumps(document))
+    main(["explain", str(file), *options], Console(out=out, err=out, env={}))
+    return out.getvalue()
+
+
 @pytest.mark.parametrize("policy", ["single-numa-node", "restricted", "best-effort"])
 @pytest.mark.parametrize("scope", ["container", "pod"])
 def test_databases_are_spread_over_the_sockets(tmp_path, policy, scope):
@@ -75,11 +82,13 @@ def test_simulate_and_explain_give_the_reason(tmp_path, policy):
     document = with_cxl([[database(8)]] * 2, sockets=1, topologyManagerPolicy=policy)
     assert "each choice but NUMA 0 has a NUMA node without CPUs" in printed(tmp_path, document)[0]
 
-    def explained(*options):
-        out = io.StringIO()
-        main(["explain", str(tmp_path / "scenario.json"), *options], Console(out=out, err=out, env={}))
-        return out.getvalue()
-
-    assert explained().count("loses: a NUMA node without CPUs") == 2
-    masks = json.loads(explained("-ojson"))["decisions"][0]["byStrategy"]["masks"]
+    assert explained(tmp_path, document).count("loses: a NUMA node without CPUs") == 2
+    masks = json.loads(explained(tmp_path, document, "-ojson"))["decisions"][0]["byStrategy"]["masks"]
     assert [one["numa"] for one in masks if one["lostBy"] == "without-cpus"] == [[1], [2]]
+
+
+@pytest.mark.parametrize(("enforcement", "notes"), [("gate", 1), ("kubelet", 0)])
+def test_explain_says_where_numaplace_departs_from_the_kep(tmp_path, enforcement, notes):
+    document = with_cxl([[database(8)]] * 3, placement={"goal": "spread", "enforcement": enforcement})
+    note = "Unlike KEP-6007, numaplace steers to no NUMA node without CPUs"
+    assert explained(tmp_path, document).count(note) == notes
