@@ -33,7 +33,7 @@ def test_on_delete_replaces_a_daemon_only_on_request(fresh: Fresh) -> None:
     install(fresh)
     (running,) = fresh.run(node, {NVIDIA: 1})
     daemon = node.daemon_pod()
-    page = Section(fresh, "docs/upgrade.md", "Remaining causes of rejection")
+    page = Section(fresh, "docs/upgrade.md", "Pods that depend on the daemon")
     add_values(fresh, merged(page.yaml[0], {"goal": "spread"}))
     fresh.shell(UPGRADE)
 
