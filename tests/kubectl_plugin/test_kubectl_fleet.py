@@ -39,6 +39,20 @@ def test_one_daemon_gets_the_addresses_of_all():
     ]
 
 
+@pytest.mark.parametrize(
+    ("unreachable", "hosts"), [(set(), ["10.1.0.1", "10.1.0.2"]), ({"n1"}, ["[fd00::1]", "[fd00::2]"])]
+)
+def test_a_dual_stack_daemon_connects_from_its_first_address(unreachable, hosts):
+    def dual(node, *addresses):
+        status = {"podIP": addresses[0], "podIPs": [{"ip": one} for one in addresses]}
+        return changed(daemon(node), status=status)
+
+    cluster = FakeCluster(dual("n1", "10.1.0.1", "fd00::1"), dual("n2", "fd00::2", "10.1.0.2"))
+    cluster.unreachable = unreachable
+    assert cluster.plugin("nodes").code == 0
+    assert cluster.execs[-1].stdin == [f"n{n} http://{host}:9477" for n, host in enumerate(hosts, 1)]
+
+
 @pytest.mark.parametrize("command", ["nodes", "report", "assess", "fit gpu=8", "version"])
 def test_a_live_daemon_answers_beside_dead_nodes(command):
     """Kubernetes has only noticed the death of n1."""

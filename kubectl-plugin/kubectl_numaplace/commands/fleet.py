@@ -83,8 +83,10 @@ def ask_fleet(
     ready = [daemon for daemon in session.daemons.values() if daemon.container_is_ready]
     # The other daemons have had the most time to recognise the oldest one as their peer.
     ready.sort(key=lambda daemon: daemon.created)
-    addresses = [peers.address_line(daemon) for daemon in daemons]
-    asked, result = remote.ask_any(candidates(ready, arguments.nodes), partial(run, lines=addresses))
+    asked, result = remote.ask_any(
+        candidates(ready, arguments.nodes),
+        lambda reader: run(reader, [peers.address_line(daemon, reader) for daemon in daemons]),
+    )
     if result.code != _NO_PEERS:
         return result
 

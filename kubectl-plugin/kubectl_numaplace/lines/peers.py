@@ -7,12 +7,15 @@ SEPARATOR = "---"
 """Ends the daemons. A manifest or a listing follows."""
 
 
-def address_line(daemon: Daemon) -> str:
+def address_line(daemon: Daemon, reader: Daemon) -> str:
+    """Prefer the family of the reader's first address, the only one by which other daemons can look it up."""
     if not daemon.is_running:
         return f"{daemon.node} ! {daemon.state}"
     if not daemon.port:
         return f"{daemon.node} ! its daemon has no HTTP port (http.address)"
-    host = f"[{daemon.address}]" if ":" in daemon.address else daemon.address
+    is_ipv6 = ":" in reader.addresses[0]
+    address = next((one for one in daemon.addresses if (":" in one) == is_ipv6), daemon.addresses[0])
+    host = f"[{address}]" if ":" in address else address
     return f"{daemon.node} http://{host}:{daemon.port}"
 
 

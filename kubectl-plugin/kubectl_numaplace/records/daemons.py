@@ -51,7 +51,8 @@ class Daemon:
     has_restarted: bool
     obstacles: tuple[str, ...]
 
-    address: str
+    addresses: tuple[str, ...]
+    """``podIP`` first. A dual-stack pod has a second address."""
     port: int
     config_file: str
     mounts_relay: bool
@@ -117,7 +118,7 @@ def read_daemon(pod: Json, container_name: str) -> Daemon:
         container_runs="running" in mapping(status, "state"),
         has_restarted=bool(status.get("restartCount") or status.get("lastState")),
         obstacles=tuple(obstacles_of(pod)),
-        address=field(pod, "status.podIP", ""),
+        addresses=tuple(one["ip"] for one in each(pod, "status.podIPs")) or (field(pod, "status.podIP", ""),),
         port=find(each(container, "ports"), "name", "http").get("containerPort", 0),
         config_file=value_of("--config", each(container, "args")),
         mounts_relay=any(
