@@ -1,12 +1,23 @@
 """When a new connection is taken, and which connection makes room for it."""
 
 import asyncio
+import socket
 
 import pytest
 from numaplace.util.listener import Limits, Listener, listen_on
 from waiting import until
 
 HOUR = 3600.0
+
+
+@pytest.mark.parametrize("host", ["", "::", "0::0"])
+@pytest.mark.parametrize("has_ipv6", [True, False])
+def test_all_addresses_include_ipv4(monkeypatch, host, has_ipv6):
+    if not has_ipv6:
+        monkeypatch.setattr(socket, "has_dualstack_ipv6", lambda: False)
+    with listen_on(host, 0) as listening:
+        socket.create_connection(("127.0.0.1", listening.getsockname()[1])).close()
+        assert (listening.family == socket.AF_INET6) == socket.has_dualstack_ipv6()
 
 
 def observe_loop(monkeypatch):

@@ -104,11 +104,13 @@ class _Activity:
 
 
 def listen_on(host: str, port: int, *, setting: str = "http.address") -> socket.socket:
-    """Return a listening socket. An empty host means all addresses, including IPv6 if it is available."""
-    everywhere = not host and socket.has_dualstack_ipv6()
-    family = socket.AF_INET6 if everywhere or ":" in host else socket.AF_INET
+    """Return a listening socket. An empty host or ``::`` means all addresses of each available family."""
+    # Only the spellings of ``::`` have a colon, and no digit but 0.
+    address = "" if ":" in host and not host.strip(":0") else host
+    both = not address and socket.has_dualstack_ipv6()
+    family = socket.AF_INET6 if both or ":" in address else socket.AF_INET
     try:
-        return socket.create_server((host, port), family=family, backlog=_BACKLOG, dualstack_ipv6=everywhere)
+        return socket.create_server((address, port), family=family, backlog=_BACKLOG, dualstack_ipv6=both)
     except OSError as exc:
         raise InputError(f"{setting}: cannot listen on {host}:{port}: {exc.strerror or exc}") from exc
 
