@@ -302,6 +302,16 @@ async def test_the_api_server(running, mode, seen, level, code, advice):
     assert advice in found.advice
 
 
+async def test_a_certificate_that_fails_is_named_instead_of_the_network(running):
+    daemon = DaemonFact("http://127.0.0.1:1", 200, "ready", (*scraped(), *watched(0, UNAVAILABLE=4)))
+    facts = replace(
+        await running.facts(cluster={"enabled": "true"}), daemon=daemon, certificate_problem="why"
+    )
+    (found,) = [one for one in examine(facts) if one.check == "cluster"]
+    assert (found.code, found.detail) == ("watch-disconnected", "why")
+    assert ("kube-root-ca.crt" in found.advice, "NetworkPolicy" in found.advice) == (True, False)
+
+
 @pytest.mark.parametrize(
     ("page", "level", "code"),
     [

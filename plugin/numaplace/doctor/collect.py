@@ -44,6 +44,8 @@ from numaplace.config.schema import Config, NriMode
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.reserved_cpus import without_reserved_cpus
+from numaplace.doctor.certificate import certificate_problem
+from numaplace.doctor.checks.cluster import is_disconnected
 from numaplace.doctor.facts import (
     CallFact,
     DaemonFact,
@@ -137,6 +139,9 @@ async def collect(options: ProbeOptions, env: Mapping[str, str]) -> Facts:
         numa_shown=any(_NODE.fullmatch(name) for name in names_in(sysfs / "devices/system/node")),
         scans=scans,
         daemon=daemon,
+        certificate_problem=await certificate_problem(env, timeout_seconds=options.timeout_seconds)
+        if daemon and is_disconnected(daemon)
+        else "",
         limits=_limits(options),
         machine=read_machine(sysfs, roots.procfs, memory=config.nri.uses_memory)
         if config.nri.mode is not NriMode.OFF

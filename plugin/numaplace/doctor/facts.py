@@ -208,6 +208,8 @@ class Facts:
 
     If they differ, ``kubelet`` has the running settings, from the kubelet's endpoint ``/configz``.
     """
+    certificate_problem: str = ""
+    """Why the API server's certificate is not trusted. It is checked only while the daemon has no watch."""
     kubelet_program: str = ""
     node_name: str = ""
     left_plugins: Mapping[AttachRecord, Plugin] = field(default_factory=dict)

@@ -1,4 +1,4 @@
-"""The private attributes of aiohttp that ``connection`` uses. Assigning a renamed one would not fail."""
+"""The private attributes of aiohttp that the client uses. Assigning a renamed one would not fail."""
 
 from __future__ import annotations
 
@@ -10,11 +10,13 @@ import aiohttp
 from aiohttp.client_proto import ResponseHandler
 from cluster_tools import raw_server, read_request
 from numaplace.adapters.apiserver.connection import Connector, session_options
+from yarl import URL
 
 
 async def test_aiohttp_has_the_attributes() -> None:
     handler = ResponseHandler(asyncio.get_running_loop())
     assert (handler._payload, handler._reading_paused) == (None, False)
+    assert aiohttp.ClientRequest("GET", URL("https://server"), ssl=False)._ssl is False
     async with aiohttp.TCPConnector() as connector:
         assert isinstance(connector._factory(), ResponseHandler)
         assert "abort_ssl" in inspect.signature(connector._close).parameters

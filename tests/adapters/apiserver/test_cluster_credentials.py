@@ -215,6 +215,24 @@ async def test_in_a_pod_the_token_is_read_again_after_401(account: Path) -> None
     assert seen == ["one", "one", "two"]
 
 
+@pytest.mark.parametrize("text", [None, ""], ids=["missing", "empty"])
+async def test_in_a_pod_the_last_token_outlasts_its_file(account: Path, text: str | None) -> None:
+    found = find_credentials(IN_POD, service_account=account)
+    assert found.authorization() == "Bearer one"
+    (account / "token").unlink()
+    if text is not None:
+        (account / "token").write_text(text)
+    assert found.authorization() == "Bearer one"
+    found.rejected()
+    with pytest.raises(PeerError, match="service account"):
+        found.authorization()
+
+
+def test_an_ipv6_service_address_gets_brackets(account: Path) -> None:
+    found = find_credentials({**IN_POD, "KUBERNETES_SERVICE_HOST": "fd00::1"}, service_account=account)
+    assert found.configuration().host == "https://[fd00::1]:6443"
+
+
 async def test_a_certificate_for_another_name_is_rejected(account: Path) -> None:
     seen: list[str] = []
     async with tls_server(account, seen) as env:
@@ -228,7 +246,7 @@ async def test_a_certificate_for_another_name_is_rejected(account: Path) -> None
 
 async def test_a_token_that_cannot_be_read_is_survived(account: Path) -> None:
     found = find_credentials(IN_POD, service_account=account)
-    (account / "ca.crt").unlink()
+    (account / "token").unlink()
     with pytest.raises(PeerError, match="service account"):
         await ApiClient(found, user_agent="t").request("GET", "/x")
 

@@ -106,6 +106,12 @@ async def test_a_wrong_certificate_gets_no_token(api, pki, certificate, verified
     assert heads == []
 
 
+async def test_the_port_is_also_tried_in_the_other_address_family(api, pki):
+    addresses = [{"type": "InternalIP", "address": one} for one in ("::1", "127.0.0.1")]
+    async with kubelet(api, tls(pki, "signed"), addresses=addresses):
+        assert await fetch(api, pki) == {"from": "port"}
+
+
 async def test_the_token_of_a_kubeconfig_needs_a_verified_certificate(api, pki, tmp_path):
     document = {
         "current-context": "c",

@@ -17,6 +17,7 @@ from numaplace import __version__
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.credentials import Credentials
 from numaplace.adapters.apiserver.decode import decode
+from numaplace.adapters.apiserver.responses import UNAVAILABLE, CertificateError
 from numaplace.core.model.names import Amounts, ResourceName, is_extended_resource
 from numaplace.core.model.quantity import parse_quantity
 from numaplace.util.errors import PeerError
@@ -111,37 +112,43 @@ async def fetch_configz(
     Raises ``PeerError`` if both attempts fail. The error is the one from the kubelet's port, or the one from
     the proxy if the port was not tried.
     """
-    url, failure = "", None
+    urls: list[str] = []
+    failure = None
     try:
-        url = _kubelet_url(await _fetch_status(client, node_name))
+        urls = _kubelet_urls(await _fetch_status(client, node_name))
     except PeerError as error:
         if error.code not in ("403", "404"):
             raise
-    if url:
+    for url in urls:
         try:
             return await _from_port(url, credentials, verified=verified or not credentials.in_pod)
         except PeerError as error:
-            failure = error
+            if error.code != UNAVAILABLE:
+                # After a response, another address would change nothing. After a timeout, no time is left.
+                failure = error
+                break
+            failure = failure or error
     try:
         return await _get_configz(client, f"/api/v1/nodes/{quote(node_name, safe='')}/proxy/configz")
     except PeerError as error:
         raise failure or error from None
 
 
-def _kubelet_url(status: _Status) -> str:
-    """Return the kubelet's URL at the node's internal IP address.
+def _kubelet_urls(status: _Status) -> list[str]:
+    """Return the kubelet's URL at the node's first internal IP address of each family.
 
-    The result is empty if the node has no such address, or if the kubelet is older than 1.33.
+    A dual-stack node's pods may have only one family. The result is empty for a kubelet before 1.33.
     """
-    address = next((one.address for one in status.addresses if one.type == "InternalIP"), "")
     port = status.daemon_endpoints.kubelet_endpoint.port
     if not (0 < port < 1 << 16 and _FINE_GRAINED.match(status.node_info.kubelet_version)):
-        return ""
-    try:
-        parsed = ip_address(address)
-    except ValueError:
-        return ""
-    return f"https://[{parsed}]:{port}" if parsed.version == 6 else f"https://{parsed}:{port}"
+        return []
+    hosts: dict[int, str] = {}
+    for one in status.addresses:
+        with suppress(ValueError):
+            if one.type == "InternalIP":
+                parsed = ip_address(one.address)
+                hosts.setdefault(parsed.version, f"[{parsed}]" if parsed.version == 6 else str(parsed))
+    return [f"https://{host}:{port}" for host in hosts.values()]
 
 
 async def _from_port(url: str, credentials: Credentials, *, verified: bool) -> Mapping[str, Any]:
@@ -161,9 +168,8 @@ async def _from_port(url: str, credentials: Credentials, *, verified: bool) -> M
         async with asyncio.timeout(PORT_SECONDS):
             try:
                 return await get(verify=True)
-            except PeerError as error:
-                refusal = getattr(error.__cause__, "certificate_error", None)
-                if verified or getattr(refusal, "verify_code", 0) not in _UNKNOWN_ISSUER:
+            except CertificateError as error:
+                if verified or error.verify_code not in _UNKNOWN_ISSUER:
                     raise
             return await get(verify=False)
     except TimeoutError:

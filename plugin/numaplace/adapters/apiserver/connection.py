@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import select
 import socket
-import ssl
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -21,7 +20,7 @@ from aiohttp.client_proto import ResponseHandler
 from aiohttp.http_exceptions import HttpProcessingError
 from yarl import URL
 
-from numaplace.adapters.apiserver.responses import TOO_LARGE, UNAVAILABLE
+from numaplace.adapters.apiserver.responses import TOO_LARGE, UNAVAILABLE, CertificateError
 from numaplace.util.errors import PeerError
 
 TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=10.0)
@@ -102,10 +101,8 @@ class _Handler(ResponseHandler):
 class Connector(aiohttp.TCPConnector):
     """A pool of at most ``most`` connections, which are closed after ``idle_seconds`` without a request."""
 
-    def __init__(
-        self, *, tls: ssl.SSLContext | bool = True, idle_seconds: float = 5.0, most: int = 100
-    ) -> None:
-        super().__init__(ssl=tls, keepalive_timeout=idle_seconds, limit=most)
+    def __init__(self, *, idle_seconds: float = 5.0, most: int = 100) -> None:
+        super().__init__(keepalive_timeout=idle_seconds, limit=most)
         handler: type[ResponseHandler] = _Handler
         self._factory = partial(handler, loop=asyncio.get_running_loop())
 
@@ -224,6 +221,12 @@ def failures() -> Iterator[None]:
         raise PeerError("the server did not respond in time", code=UNAVAILABLE) from exc
     except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError) as exc:
         raise PeerError(_CUT_OFF, code=UNAVAILABLE) from exc
+    except aiohttp.ClientConnectorCertificateError as exc:
+        cause = exc.certificate_error
+        raise CertificateError(
+            f"certificate verify failed for {exc.host}: {getattr(cause, 'verify_message', cause)}",
+            verify_code=getattr(cause, "verify_code", 0),
+        ) from exc
     except aiohttp.ClientConnectorError as exc:
         # aiohttp's own message contains the SSLContext's memory address, so equal errors would look different
         # in the log.

@@ -58,10 +58,7 @@ class Credentials:
     def configuration(self) -> Any:
         """Return a new ``Configuration`` of the ``kubernetes`` package."""
         with self.failures():
-            configuration = self._load()
-            for value in configuration.api_key.values():
-                _check_header(value)
-        return configuration
+            return self._load()
 
     def rejected(self) -> None:
         """Discard cached credentials: the server has responded with 401."""
@@ -87,7 +84,7 @@ def find_credentials(env: Mapping[str, str], *, service_account: Path = SERVICE_
     host, port = env.get(HOST_ENV, ""), env.get(PORT_ENV, "")
     token = service_account / "token"
     if host and port.isdecimal() and token.exists():
-        return _PodCredentials(env, service_account)
+        return _PodCredentials(f"[{host}]:{port}" if ":" in host else f"{host}:{port}", service_account)
     if files := env.get(KUBECONFIG_ENV):
         if not any(os.path.exists(os.path.expanduser(file)) for file in files.split(os.pathsep)):
             raise InputError(f"{KUBECONFIG_ENV}: {files}: no such file")
@@ -97,37 +94,21 @@ def find_credentials(env: Mapping[str, str], *, service_account: Path = SERVICE_
     raise InputError(f"not in a pod ({HOST_ENV} is not set), and {KUBECONFIG_ENV} is not set")
 
 
-class _PodCredentials(Credentials):
-    source = "service account"
-    in_pod = True
+class _FileCredentials(Credentials):
+    _loaded: tuple[Any, float] | None = None
 
-    def __init__(self, env: Mapping[str, str], directory: Path) -> None:
-        self.server = f"{env[HOST_ENV]}:{env[PORT_ENV]}"
-        self._env = env
-        self._directory = directory
-
-    def _load(self) -> Any:
-        from numaplace.adapters.apiserver.library import in_cluster
-
-        return in_cluster(self._env, self._directory)
-
-
-class _KubeconfigCredentials(Credentials):
-    def __init__(self, files: str) -> None:
-        self.server = self.source = f"{KUBECONFIG_ENV}: {files}"
-        self._files = files
-        self._loaded: tuple[Any, float] | None = None
+    def _read(self) -> tuple[Any, float]:
+        """Return the ``Configuration``, and the Unix time until which it may be reused."""
+        raise NotImplementedError
 
     def rejected(self) -> None:
         self._loaded = None
 
     def _load(self) -> Any:
-        from numaplace.adapters.apiserver.library import from_kubeconfig
-
         loaded = self._loaded
         if loaded is None or time.time() >= loaded[1] - EXPIRY_MARGIN_SECONDS:
             try:
-                loaded = self._loaded = from_kubeconfig(self._files)
+                loaded = self._loaded = self._read()
             except Exception:
                 # Like client-go's ``cachingTokenSource``, keep the last credentials until the server rejects
                 # them.
@@ -136,7 +117,35 @@ class _KubeconfigCredentials(Credentials):
         return copy.deepcopy(loaded[0])
 
 
-def _check_header(text: str) -> None:
-    """Raise ``ValueError`` if the text is not a valid header value. The message omits the secret text."""
-    if len(text) > MAX_TOKEN_BYTES or not (text.isascii() and text.isprintable()) or text.endswith(" "):
-        raise ValueError("the token is empty, too long, or has control characters")
+class _PodCredentials(_FileCredentials):
+    source = "service account"
+    in_pod = True
+
+    def __init__(self, server: str, directory: Path) -> None:
+        self.server = server
+        self._directory = directory
+
+    def _read(self) -> tuple[Any, float]:
+        from numaplace.adapters.apiserver.library import in_cluster
+
+        return _checked(in_cluster(self.server, self._directory)), 0.0
+
+
+class _KubeconfigCredentials(_FileCredentials):
+    def __init__(self, files: str) -> None:
+        self.server = self.source = f"{KUBECONFIG_ENV}: {files}"
+        self._files = files
+
+    def _read(self) -> tuple[Any, float]:
+        from numaplace.adapters.apiserver.library import from_kubeconfig
+
+        configuration, until = from_kubeconfig(self._files)
+        return _checked(configuration), until
+
+
+def _checked(configuration: Any) -> Any:
+    """Raise ``ValueError`` if the token is not a valid header value. The message omits the token."""
+    for text in configuration.api_key.values():
+        if len(text) > MAX_TOKEN_BYTES or not (text.isascii() and text.isprintable()) or text.endswith(" "):
+            raise ValueError("the token is empty, too long, or has control characters")
+    return configuration

@@ -16,25 +16,32 @@ from typing import Any
 import aiohttp
 import msgspec
 from kubernetes.aio.client import ApiClient, Configuration
-from kubernetes.aio.config.incluster_config import InClusterConfigLoader
 from kubernetes.config.kube_config import KubeConfigLoader, KubeConfigMerger
 from yarl import URL
 
 from numaplace.adapters.apiserver.connection import TIMEOUT, Connector, failures, read_body, session_options
 from numaplace.adapters.apiserver.decode import decode
 from numaplace.adapters.apiserver.responses import MAX_REASON_LENGTH, Limits, StatusError
+from numaplace.adapters.apiserver.trust import contexts_like_go
 from numaplace.util.errors import PeerError
 
 TOKEN = "BearerToken"  # noqa: S105 - a key of ``Configuration.api_key``
 
 
-def in_cluster(env: Mapping[str, str], service_account: Path) -> Any:
-    """Return a pod's ``Configuration``. Blocks."""
-    configuration = Configuration()
-    token, authority = str(service_account / "token"), str(service_account / "ca.crt")
-    loader = InClusterConfigLoader(token, authority, try_refresh_token=False, environ=env)
-    loader.load_and_set(configuration)
-    configuration.api_key[TOKEN] = f"Bearer {configuration.api_key[TOKEN].partition(' ')[2].strip()}"
+_Send = Callable[[aiohttp.ClientRequest], Awaitable[aiohttp.ClientResponse]]
+
+
+def in_cluster(server: str, service_account: Path) -> Any:
+    """Return a pod's ``Configuration`` for HOST:PORT, as client-go's ``rest.InClusterConfig`` does. Blocks.
+
+    If ``ca.crt`` is missing or has no certificate, the system's CAs are trusted instead.
+    """
+    configuration = Configuration(host=f"https://{server}")
+    configuration.api_key[TOKEN] = f"Bearer {(service_account / 'token').read_text().strip()}"
+    authority = service_account / "ca.crt"
+    with suppress(FileNotFoundError):
+        if b"-----BEGIN CERTIFICATE-----" in authority.read_bytes():
+            configuration.ssl_ca_cert = str(authority)
     return configuration
 
 
@@ -67,10 +74,13 @@ class Session:
     """The package's client for one ``Configuration``. Construct it in a thread: it reads certificates."""
 
     def __init__(self, configuration: Any, *, user_agent: str, limits: Limits) -> None:
-        # Python 3.13 requires certificate extensions that many clusters' CAs lack. Go's clients do not
-        # require them.
-        configuration.disable_strict_ssl_verification = True
         self._api = ApiClient(configuration)
+        self._contexts = contexts_like_go(
+            self._api.rest_client.ssl_context,
+            cert_file=configuration.cert_file,
+            key_file=configuration.key_file,
+        )
+        self._accepting = self._contexts[0]
         self._api.user_agent = user_agent
         self._limits = limits
         self._connector: Connector | None = None
@@ -82,9 +92,9 @@ class Session:
     ) -> aiohttp.ClientResponse:
         """Return a successful response with its body unread; pass it to ``release`` afterwards."""
         if self._connector is None:
-            tls = self._api.rest_client.ssl_context
-            self._connector = Connector(tls=tls, idle_seconds=self._limits.idle_seconds)
-            options = {**session_options(self._connector), "middlewares": (self._check_status,)}
+            self._connector = Connector(idle_seconds=self._limits.idle_seconds)
+            middlewares = (self._check_status, self._try_contexts)
+            options = {**session_options(self._connector), "middlewares": middlewares}
             self._api.configuration.client_session_kwargs = options
         self._responses += 1
         try:
@@ -119,11 +129,25 @@ class Session:
         if self._connector is not None and not self._responses:
             self._connector.abort()
 
-    async def _check_status(
-        self,
-        request: aiohttp.ClientRequest,
-        send: Callable[[aiohttp.ClientRequest], Awaitable[aiohttp.ClientResponse]],
-    ) -> aiohttp.ClientResponse:
+    async def _try_contexts(self, request: aiohttp.ClientRequest, send: _Send) -> aiohttp.ClientResponse:
+        """Send the request with a TLS context that accepts the server, beginning with the last that did.
+
+        A failed handshake has sent nothing, so this is safe for any method.
+        """
+        errors = {}
+        for context in dict.fromkeys((self._accepting, *self._contexts)):
+            request._ssl = context  # noqa: SLF001
+            try:
+                response = await send(request)
+            except aiohttp.ClientConnectorCertificateError as error:
+                errors[context] = error
+            else:
+                self._accepting = context
+                return response
+        # Only the first context has all CAs, so only its error can say that the issuer is unknown.
+        raise errors[self._contexts[0]]
+
+    async def _check_status(self, request: aiohttp.ClientRequest, send: _Send) -> aiohttp.ClientResponse:
         """Raise ``StatusError`` for a status of 300 or more.
 
         This is a middleware, so that it runs before aiohttp would follow a redirect.

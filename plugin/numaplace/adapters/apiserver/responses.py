@@ -21,6 +21,14 @@ TOO_LARGE: Final = "TOO_LARGE"
 MAX_RETRY_AFTER_SECONDS: Final = 600
 
 
+class CertificateError(PeerError):
+    """The server's certificate is not trusted. ``verify_code`` is OpenSSL's number for the cause."""
+
+    def __init__(self, message: str, *, verify_code: int) -> None:
+        super().__init__(message, code=UNAVAILABLE)
+        self.verify_code = verify_code
+
+
 class StatusError(PeerError):
     """A response with an error status. ``retry_after_seconds`` is its ``Retry-After``, or 0."""
 

@@ -1,4 +1,4 @@
-"""Checks the daemon's access to the API server. doctor only reads the daemon's reports about that access.
+"""Checks the daemon's access to the API server. Most findings come from the daemon's own reports.
 
 Placement works without the API server, so no finding here has the level ``problem``.
 """
@@ -35,7 +35,7 @@ def cluster(facts: Facts) -> Iterator[Finding]:
     if mode is ClusterMode.OFF:
         yield Finding.ok("api-server-not-used", "the API server is not used", "cluster.enabled is false")
     elif seen is not None and seen.values("numaplace_build_info"):
-        yield _used(seen, wanted=mode is ClusterMode.ON)
+        yield _used(seen, wanted=mode is ClusterMode.ON, certificate_problem=facts.certificate_problem)
         if dropped := [sample for sample in seen.values(DROPPED) if sample.value]:
             kinds = (sample.labels.get("kind") for sample in dropped)
             surplus = " and ".join(
@@ -76,9 +76,13 @@ def _published(status: PublisherStatus | None) -> Finding:
     return Finding.ok("topology-published", "the node's NodeResourceTopology object is up to date")
 
 
-def _used(seen: DaemonFact, *, wanted: bool) -> Finding:
-    connected = seen.values(CONNECTED)
-    if not connected:
+def is_disconnected(seen: DaemonFact) -> bool:
+    """Return whether the daemon uses the API server, but has no watch now."""
+    return not all(one.value for one in seen.values(CONNECTED))
+
+
+def _used(seen: DaemonFact, *, wanted: bool, certificate_problem: str) -> Finding:
+    if not seen.values(CONNECTED):
         detail = f"the daemon has no {CONNECTED}"
         if not wanted:
             return Finding.ok(
@@ -91,8 +95,17 @@ def _used(seen: DaemonFact, *, wanted: bool) -> Finding:
             "the daemon needs NODE_NAME (the node's name, by fieldRef spec.nodeName) and a service account's "
             "token, or KUBECONFIG; its log names the missing setting",
         )
-    if all(one.value for one in connected):
+    if not is_disconnected(seen):
         return Finding.ok("watch-connected", "the daemon watches this node's pods at the API server")
+    if certificate_problem:
+        return Finding.warning(
+            "watch-disconnected",
+            f"the daemon does not trust the API server's certificate; {_WITHOUT_WATCH}",
+            certificate_problem,
+            "fix this first, because other findings can follow from it. The certificate must be valid at the "
+            "node's time and for that address, and its CA must be in the ConfigMap kube-root-ca.crt "
+            "(kube-controller-manager's --root-ca-file), or in the daemon's kubeconfig",
+        )
     codes = {one.labels.get("code", ""): one.value for one in seen.values(CALLS) if one.value}
     shown = ", ".join(f"{code}: {count:.0f}" for code, count in codes.items())
     known = [advice for code, advice in _ADVICE.items() if code in codes]

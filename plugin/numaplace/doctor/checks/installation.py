@@ -188,7 +188,9 @@ def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
             "a dry-run binding passed without the gate's response",
             "check that the gate's pods are Ready, that the control plane may connect to gate.port (10250), "
             f"and that the {webhook} has a caBundle and selects namespace default and node {objects.node}. "
-            "The API server's log has the cause",
+            "If the control plane cannot reach pod addresses, set the chart's gate.hostNetwork. If the "
+            "namespace denies traffic by default, set networkPolicy.enabled. The API server's log has the "
+            "cause",
         )
     else:
         yield Finding.unknown(
