@@ -65,7 +65,7 @@ def test_a_waiting_pod_does_not_keep_the_kubelet_from_restarting_the_plugin(site
     until(lambda: node.times_created(own.name, "main") == starts, "the plugin's restart", every_seconds=0.01)
     seconds = time.monotonic() - began
     # By the daemon's own clock, however busy the machine is: the grace was not used up.
-    assert not logged(site, "stays away")
+    assert not logged(site, "has not reconnected")
     plugin.start()
     outcome = "ran" if site.outcome(pod) is None else "was rejected"
     way = "relayed" if site.daemon.alive else "direct"
@@ -105,7 +105,10 @@ def test_going_back_to_the_kubelet_leaves_all_devices_healthy(site, when):
     plugin.register_in(site.node.kubelet.device_plugins)
     plugin.start()
     ours = site.node.kubelet.device_plugins.glob
-    until(lambda: logged(site, "stays away") and not any(ours("numaplace-*.sock")), "the end of the grace")
+    until(
+        lambda: logged(site, "has not reconnected") and not any(ours("numaplace-*.sock")),
+        "the end of the grace",
+    )
     site.wait_full()
     assert site.outcome(gpu_pod(site)) is None
     assert site.daemon.terminate() == 0

@@ -42,7 +42,7 @@ GATE = Row(
         ),
         _stat(
             "Daemons failing",
-            "Running daemons whose last request failed. Their pods are bound without a turn.",
+            "Running daemons whose last request failed. Their pods are bound without a check.",
             _gauge("max", "failing_daemons"),
             (None, GREEN),
             (1, RED),
@@ -69,7 +69,7 @@ GATE = Row(
             (None, GREEN),
             (1, YELLOW),
         ),
-        _rate("Bindings", "Bindings by result. busy and error: bound without a turn.", "bindings", "result"),
+        _rate("Bindings", "Bindings by result. busy and error: bound without a check.", "bindings", "result"),
         _rate(
             "Denied bindings",
             "These pods stay Pending. reject: the node would reject them. unavailable: a daemon restarts. "

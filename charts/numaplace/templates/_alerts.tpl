@@ -149,7 +149,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   expr: sum by (node) (increase(numaplace_steering_breaker_trips_total[1h])) >= 3
   labels: {severity: warning}
   annotations:
-    summary: Pods are rejected repeatedly on {{ "{{ $labels.node }}" }} while steering withholds topology
+    summary: Pods are rejected repeatedly on {{ "{{ $labels.node }}" }} while numaplace steers
     description: Each time all topology was published for config.steering.backoff. The log of the numaplace pod names the rejected pod and the withheld topology.
 - alert: NumaplaceSteeringFailing
   expr: sum by (node, reason) (increase(numaplace_steering_failures_total[10m])) > 0
@@ -183,7 +183,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   for: 15m
   labels: {severity: warning}
   annotations:
-    summary: Pods are bound without a turn at the numaplace gate
+    summary: Pods are bound without a check by the numaplace gate
     description: The API server cannot reach the gate, or the gate cannot reach daemons. These pods are neither steered nor checked.
 {{- end }}
 {{- range .Values.prometheusRule.fragmentation }}

@@ -232,7 +232,7 @@ class Handover:
         except OSError as error:
             problem = f"{error.filename or parts.directory}: {error.strerror or error}"
         if problem and problem != self.problem:
-            self._log.warning("the handover locks are unavailable", reason=problem)
+            self._log.warning("the lock files for upgrades are unavailable", reason=problem)
         self.problem = problem
         self._metrics.set_handover(HandoverState.UNLOCKED if problem else HandoverState.SERVING)
 

@@ -103,7 +103,7 @@ class Decider:
         self._log = log
         self._clock = asyncio.get_running_loop().time
         self._error_log = ProblemLog(
-            log, "binding allowed without a turn", clock=self._clock, repeat_seconds=10
+            log, "binding allowed without a check", clock=self._clock, repeat_seconds=10
         )
         self._reviewed: set[tuple[str, str]] = set()
         self._reads = asyncio.Semaphore(MAX_READS)
@@ -234,7 +234,7 @@ class Decider:
                 # A pod that waits for an hour is reviewed hundreds of times. If the daemon gives no verdict
                 # in one of these reviews, the pod must keep waiting.
                 return TurnResponse(
-                    Verdict.UNAVAILABLE, cause="its daemon has not said whether it aligns the pod"
+                    Verdict.UNAVAILABLE, cause="its daemon has not reported whether the pod would be split"
                 )
             raise
 

@@ -127,7 +127,8 @@ class Waiting:
             return Wait()
         self._has_seen_label = True
         if (seconds := seconds_of(value)) is None:
-            problem = f'{owner} has the value "{cut(value, 63)}": must be 0, or such as 90s, 10m or 1h30m'
+            allowed = "0, or a duration such as 90s, 10m or 1h30m"
+            problem = f'{owner} has the value "{cut(value, 63)}": must be {allowed}'
             return Wait(AlignmentWait(invalid=problem), exemption=IgnoredWait.INVALID)
         until_seconds = pod.created_seconds + seconds
         has_expired = time.time() >= until_seconds

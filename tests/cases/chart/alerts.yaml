@@ -166,7 +166,7 @@
   quiet: 80m
   fires: 83m
   labels: {node: n1, severity: warning}
-  summary: Pods are rejected repeatedly on n1 while steering withholds topology
+  summary: Pods are rejected repeatedly on n1 while numaplace steers
 - alert: NumaplaceSteeringFailing
   series: {'numaplace_steering_failures_total{node="n1",reason="no-list"}': "0x5 1x29 1+1x40"}
   quiet: 50m
@@ -204,11 +204,11 @@
   quiet: 19m
   fires: 22m
   labels: {severity: warning}
-  summary: Pods are bound without a turn at the numaplace gate
+  summary: Pods are bound without a check by the numaplace gate
 - alert: NumaplaceGateFailingOpen
   id: at the API server
   series: {'apiserver_admission_webhook_fail_open_count{name="gate.numaplace.io"}': "0x4 1+1x30"}
   quiet: 19m
   fires: 22m
   labels: {severity: warning}
-  summary: Pods are bound without a turn at the numaplace gate
+  summary: Pods are bound without a check by the numaplace gate

@@ -77,4 +77,4 @@ def test_a_plan_that_is_stopped_at_any_point_neither_steers_nor_rejects(gpus):
     for allowed in range(merges):
         turn = plan_turn(*case, settings=SPREAD, should_stop=iter([*[False] * allowed, True]).__next__)
         assert (turn.steers, turn.rejected) == (False, False)
-        assert turn_clause(turn.refusal) == "the plan for the pod ran out of time"
+        assert turn_clause(turn.refusal) == "numaplace did not choose the pod's NUMA node in time"

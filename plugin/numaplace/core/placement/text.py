@@ -101,7 +101,7 @@ def _why_mask(placement: Placement) -> str:
         sentence = f"{placement.strategy}: {_compared_scores(choice)}"
     elif choice.rule is Rule.PREFERRED and reasons.lacking:
         lacking = " and ".join(amount_text(name, amount) for name, amount in reasons.lacking.items())
-        whose = "such containers also held" if reasons.is_guess else "the container also requests"
+        whose = "similar containers also use" if reasons.is_guess else "the container also requests"
         sentence = f"{chosen} alone has {lacking} free too, which {whose}"
     elif choice.rule is Rule.PREFERRED and reasons.cpu_mask:
         sentence = f"beside the CPUs that the container will get: {chosen}"

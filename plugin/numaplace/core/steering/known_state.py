@@ -86,7 +86,7 @@ def unlisted_in(snapshot: Snapshot, unlisted: IdsByResource) -> StateUnknown | N
     """
     for resource, ids in sorted(unlisted.items()):
         if ids and resource in snapshot.device_states:
-            whom = "for a container that List does not show"
+            whom = "for a container that PodResources does not show"
             return StateUnknown(f"the kubelet may hold {len(ids)} {resource} {whom}")
     return None
 

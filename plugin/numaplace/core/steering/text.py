@@ -65,7 +65,7 @@ _HARMS: Mapping[Harm, str] = {
     Harm.REFUSED: "would be rejected",
     Harm.ADMITTED: "would be admitted although the policy rejects it",
     Harm.WIDER: "would be spread over more NUMA nodes",
-    Harm.NOT_PREFERRED: "would not be as narrow as the hardware allows",
+    Harm.NOT_PREFERRED: "would use more NUMA nodes than the hardware requires",
     Harm.LESS_ALIGNED: "would have fewer resources aligned",
     Harm.WITHOUT_CPUS: "would get a NUMA node without CPUs",
 }
@@ -74,10 +74,9 @@ _HARMS: Mapping[Harm, str] = {
 def _conflict(refusal: Refusal) -> str:
     one = _request(refusal.request)
     if refusal.other is None:
-        return f"no withheld set sends {one} to the NUMA nodes that the strategy prefers"
+        return f"steering cannot lead {one} to the NUMA nodes that the strategy prefers"
     return (
-        f"{one} and {_request(refusal.other)} need different NUMA nodes, but one published topology serves "
-        "both"
+        f"{one} and {_request(refusal.other)} need different NUMA nodes, but steering cannot tell them apart"
     )
 
 
@@ -98,12 +97,12 @@ def _node(refusal: Refusal) -> str:
 
 _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     Reason.POLICY_NONE: lambda _: (
-        "the Topology Manager's policy is none: GetPreferredAllocation decides there"
+        "the Topology Manager's policy is none: numaplace chooses the devices directly"
     ),
     Reason.POLICY_UNKNOWN: lambda one: one.what,
     Reason.STATE_UNKNOWN: lambda one: f"the node's state is not known: {one.what}",
     Reason.NO_STRATEGY: lambda _: "no strategy is set",
-    Reason.NO_RESOURCE: lambda _: "no resource with NUMA topology is served",
+    Reason.NO_RESOURCE: lambda _: "numaplace offers no device that has a NUMA node",
     Reason.KUBELET_STRATEGY: lambda _: "the kubelet applies a strategy itself",
     Reason.KUBELET_UNTESTED: lambda one: one.what,
     Reason.ONE_NODE: lambda _: "the machine has one NUMA node",
@@ -121,28 +120,32 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     Reason.UNSAFE: lambda one: (
         f"{_request(one.request)} {_HARMS[one.harm] if one.harm else 'would be worse off'}"
     ),
-    Reason.HEADROOM: lambda one: f"too little headroom on {_node(one)}{_for(one)}",
-    Reason.UNDER_ADMISSION: lambda _: "a container under admission may still need the devices to be withheld",
+    Reason.HEADROOM: lambda one: f"steering.headroom would not stay free on {_node(one)}{_for(one)}",
+    Reason.UNDER_ADMISSION: lambda _: (
+        "a container that the kubelet is admitting may still need the other NUMA nodes"
+    ),
     Reason.HELD_OFF: lambda one: (
-        f"a pod was rejected while topology was withheld{f': {one.what}' if one.what else ''}"
+        f"a pod was rejected while numaplace was steering{f': {one.what}' if one.what else ''}"
     ),
     Reason.KUBELET_STARTED: lambda one: (
         f"the kubelet has just started{f': {one.what}' if one.what else ' and admits its pods again'}"
     ),
     Reason.FAILED: lambda one: f"the last attempt failed: {one.what}",
-    Reason.TOO_MANY: lambda one: f"too much to predict: {one.what}",
-    Reason.OUT_OF_TIME: lambda _: "the plan for the pod ran out of time",
-    Reason.GATE: lambda _: "the binding gate is in use: topology is withheld only during a pod's turn",
-    Reason.UNANNOUNCED: lambda _: "another pod reached the kubelet without a turn",
-    Reason.OFF_PLAN: lambda _: "the kubelet did not admit this pod or an earlier one as planned",
-    Reason.UNUSED_TURNS: lambda _: "earlier pods of the namespace had a turn and were not bound",
-    Reason.CONTRADICTED: lambda _: "the model rejects the pod, but has been wrong about this kubelet",
+    Reason.TOO_MANY: lambda one: f"the kubelet's choice is too costly to predict: {one.what}",
+    Reason.OUT_OF_TIME: lambda _: "numaplace did not choose the pod's NUMA node in time",
+    Reason.GATE: lambda _: (
+        "the binding gate is in use, so steering acts only while a pod is bound and admitted"
+    ),
+    Reason.UNANNOUNCED: lambda _: "another pod reached the kubelet without passing the gate",
+    Reason.OFF_PLAN: lambda _: "the kubelet did not admit this pod or an earlier one as predicted",
+    Reason.UNUSED_TURNS: lambda _: "earlier pods of the namespace passed the gate, but were not bound",
+    Reason.CONTRADICTED: lambda _: "numaplace predicts a rejection, but has been wrong about this kubelet",
     Reason.INIT_CONTAINER: lambda one: (
         f"the kubelet places init container {one.what} by itself, "
         f"{f'not on {numa_text(one.mask)}, ' if one.mask else ''}"
         "and the containers that reuse its CPUs or devices follow it"
     ),
-    Reason.UNSEEN: lambda one: f"init containers of other pods may hold the room on {_node(one)}",
+    Reason.UNSEEN: lambda one: f"init containers of other pods may still hold resources on {_node(one)}",
     Reason.TOO_MANY_HINTS: lambda _: (
         f"{MARKER} would slow the admission with so many NUMA nodes, on a kubelet before 1.36"
     ),
@@ -158,7 +161,7 @@ def unsteerable_clause(subject: str) -> str:
 _IN_A_TURN: Mapping[Reason, str] = {
     Reason.NOTHING_STEERABLE: unsteerable_clause("pod"),
     Reason.STATE_UNKNOWN: "the node's state is not known",
-    Reason.HELD_OFF: "a pod was rejected while topology was withheld",
+    Reason.HELD_OFF: "a pod was rejected while numaplace was steering",
 }
 """The texts that replace those of ``_REASONS`` for a pod that the binding gate has announced.
 

@@ -78,7 +78,7 @@ def _failed(method: str, call: CallFact) -> Finding:
 def _speed(facts: Facts, call: CallFact) -> Finding:
     pods = facts.pod_resources.pods or ()
     seen = f"{len(pods)} pods in {call.seconds * 1000:.1f} ms at {facts.pod_resources.socket.path}"
-    summary = "List takes longer than a decision can wait for it: decisions use the last poll"
+    summary = "List responds too slowly, so devices are chosen by an older state of the node"
     slow = too_slow(facts, call, summary=summary, detail=seen) if facts.config.kubelet.live_list else None
     return slow or Finding.ok("responding", "PodResources responds", seen)
 

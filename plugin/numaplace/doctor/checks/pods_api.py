@@ -38,7 +38,7 @@ def pods_api(facts: Facts) -> Iterator[Finding]:
         )
     else:
         detail = f"{counted(seen.pods, 'pod')} in {call.seconds * 1000:.1f} ms at {socket.path}"
-        summary = "the kubelet's Pods API takes longer than a decision can wait for it"
+        summary = "the kubelet's Pods API responds too slowly for the choice of a pod's devices"
         slow = too_slow(facts, call, summary=summary, detail=detail)
         yield slow or Finding.ok(
             "responding", "the kubelet reports the requests of its pods (Pods API)", detail

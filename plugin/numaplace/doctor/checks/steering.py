@@ -234,7 +234,7 @@ def _can_work(config: Config, settings: KubeletSettings) -> Finding:
     if config.gate.service_account:
         return Finding.ok(
             "steering-possible",
-            f"steering can work under policy {settings.policy}, for pods that the gate announces",
+            f"steering can work under policy {settings.policy}, for pods that pass the gate",
         )
     declared = len(config.steering.requests)
     several = declared > 1 and config.steering.mode is SteeringMode.AUTO
@@ -263,7 +263,7 @@ def reported(seen: Steering, config: Config, *, numa_nodes: int) -> Iterator[Fin
         remedy = _REJECTED_WITH_GATE if config.gate.service_account else _REJECTED_WITHOUT_GATE
         yield Finding.warning(
             "circuit-breaker-open",
-            f"steering is held off for {seen.breaker.seconds_left or 0:.0f} s more: {why}",
+            f"steering is paused for {seen.breaker.seconds_left or 0:.0f} s more: {why}",
             f"the circuit breaker has opened {_times(seen.breaker.trips)} since the daemon's start",
             f"{REMEDIES[Reason.HELD_OFF].for_node}; if this recurs, {remedy}",
         )
@@ -279,10 +279,10 @@ def _current_decision(seen: Steering, config: Config, *, numa_nodes: int) -> Ite
     if seen.withheld:
         named = "; ".join(f"{entry.resource} on NUMA {ranges(entry.numa_nodes)}" for entry in seen.withheld)
         yield Finding.ok(
-            "topology-withheld", f"the daemon withholds topology of free devices: {named}", detail
+            "topology-withheld", f"the daemon steers pods away from these free devices: {named}", detail
         )
     transient = []
-    less = "nothing more is withheld" if seen.withheld else "nothing is withheld"
+    less = "only some pods are steered" if seen.withheld else "no pod is being steered"
     for code, text in seen.reasons():
         if remedy_of(code).for_node:
             why = "; ".join((code, *details))

@@ -158,7 +158,7 @@ async def test_a_missing_permission_is_reported_and_survived(site, api):
         del api.refuse["objects"]
         await until(lambda: room(api) == (4, 3))
         api.refuse["objects"] = 403
-    assert served.log.events("the Node keeps its fit labels")
+    assert served.log.events("the Node's fit labels cannot be removed")
 
 
 async def test_the_next_daemon_has_the_last_word(site, api):

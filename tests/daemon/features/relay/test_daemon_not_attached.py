@@ -82,7 +82,9 @@ async def test_a_later_plugin_does_not_make_the_daemon_unready(node):
     [
         pytest.param([GKE], [], "attaching to this plugin needs kubelet 1.37", id="GKE's GPUs"),
         pytest.param([GKE, SRIOV], [], "attaching to this plugin needs kubelet 1.37", id="beside chosen VFs"),
-        pytest.param([UNKNOWN_GPU], [], "no socket has a name that numaplace knows", id="unknown GPUs"),
+        pytest.param(
+            [UNKNOWN_GPU], [], "no plugin's socket has a name that numaplace knows", id="unknown GPUs"
+        ),
         pytest.param([GKE, SRIOV], [GPU], "", id="excluded GPUs"),
         pytest.param([NVIDIA, EFA], [], "", id="unknown NICs"),
     ],

@@ -17,7 +17,7 @@ from numaplace.core.model.names import ResourceName
 from personas import AMD, INTEL, NVIDIA, SMARTER, SQUAT, SRIOV, Exit, Vendor
 from relay_site import QUICK, SILENT_SECONDS, RelaySite, relay_site, settled, soon
 
-REPAIRED = "a vendor's device plugin sends devices that the kubelet would choke on"
+REPAIRED = "a vendor's device plugin lists invalid devices, which were removed"
 ALL = (NVIDIA, AMD, INTEL, SRIOV, SQUAT, SMARTER)
 
 
@@ -140,7 +140,7 @@ async def test_a_pod_waits_for_a_vendor_that_restarts(relay: RelaySite, vendor: 
         await relay.at_kubelet(vendor.resource)
         await getattr(plugin, end)()
         admitting = asyncio.ensure_future(relay.site.kubelet.admit(pod("p", {name(vendor): 1})))
-        await until(lambda: served.log.events("a vendor's device plugin has gone"))
+        await until(lambda: served.log.events("a vendor's device plugin has disconnected"))
         assert relay.allocatable(vendor.resource) == 8
         plugin.start()
         assert (await admitting).admitted
@@ -167,7 +167,7 @@ async def test_a_plugin_that_is_let_go_is_not_away(relay: RelaySite) -> None:
     async with relay.serving(SQUAT) as served:
         await relay.vendor(SQUAT)
         await relay.at_kubelet(SQUAT.resource)
-    assert not served.log.events("a vendor's device plugin has gone")
+    assert not served.log.events("a vendor's device plugin has disconnected")
     assert served.count("numaplace_vendor_outages_total") == 0
     assert served.count("numaplace_vendor_connected") == 1
 
@@ -199,7 +199,7 @@ async def test_a_stopped_vendor_holds_up_nobody_for_long(relay: RelaySite) -> No
         assert other.asked("Allocate")
         assert len(served.log.events("a vendor's device plugin hangs")) == 1
         stopped.cont()
-        await soon(lambda: served.log.events("a vendor's device plugin answers again"))
+        await soon(lambda: served.log.events("a vendor's device plugin responds again"))
         await relay.at_kubelet(NVIDIA.resource)
         await relay.site.admit("r", {GPU: 1})
 
@@ -385,7 +385,7 @@ async def test_a_list_that_is_too_large_changes_nothing(relay: RelaySite) -> Non
         plugin.service.set_devices([Device(f"d{number:08d}".ljust(2000, "x")) for number in range(10_000)])
         await soon(lambda: served.count("numaplace_vendor_lists_refused_total"))
         assert len(served.service(SQUAT.resource).real_devices) == 8
-        assert len(served.log.events("a vendor's device plugin sent a list that is not taken")) == 1
+        assert len(served.log.events("a vendor's device plugin sent an unusable list of devices")) == 1
 
 
 async def test_the_folder_is_for_root_only(relay: RelaySite) -> None:

@@ -418,5 +418,7 @@ async def test_a_socket_in_the_registry_that_is_no_plugin_is_logged(relay):
         server = new_server()
         server.add_insecure_port(f"unix:{registry}/other.sock")
         async with serving(server):
-            [line] = await soon(lambda: served.log.events("plugins_registry of vendors' device plugins"))
+            [line] = await soon(
+                lambda: served.log.events("the relay's plugins_registry has an unusable entry")
+            )
     assert (line["level"], line["name"]) == ("warning", "other.sock")

@@ -74,7 +74,7 @@ async def test_a_refused_pod_opens_the_circuit_breaker(site, api):
         assert 0 < status.held_off_seconds <= 60
         assert home(site, await placed(site, "p1", {GPU: 1})) == {0}, "all is exposed"
         assert hidden(site, GPU) == set()
-        (line,) = [one for one in served.log.troubles if "refused" in one["event"]]
+        (line,) = [one for one in served.log.troubles if "rejected" in one["event"]]
         assert line["pod"] == "default/refused"
         served.clock.skip(60)
         await until(lambda: hidden(site, GPU) == {0})

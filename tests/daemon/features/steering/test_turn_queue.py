@@ -525,7 +525,7 @@ async def test_a_marker_pod_off_its_plan_is_reported_and_ends_the_steering(root,
         assert (await allowed_and_stored(api, served, second))["numaNodes"] == [1]
         assert (await allowed_and_stored(api, served, third))["numaNodes"] == [0]
         assert homes(await site.kubelet.admit(third)) == [1]
-        await until(lambda: "as planned" in events(api, "NUMANotSteered").get("third", ""))
+        await until(lambda: "as predicted" in events(api, "NUMANotSteered").get("third", ""))
         assert not served.exposure.withheld
 
 

@@ -38,7 +38,7 @@ from numaplace.util.errors import PeerError
 
 HANDED_BACK = "handed the resource back to its device plugin"
 EXIT_REPORTED = "told the kubelet that the resource's device plugin has exited"
-STEP_FAILED = "a step of attaching or leaving has failed"
+STEP_FAILED = "attaching to a device plugin or detaching from it has failed"
 
 Steps = Mapping[Phase, Callable[[], Awaitable[Outcome | None]]]
 """The step for each phase.

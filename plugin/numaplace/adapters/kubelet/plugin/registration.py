@@ -148,7 +148,7 @@ class Registrar:
     def is_provisional(self) -> bool:
         """Whether a kubelet before 1.37 may be about to drop the registration that it has accepted.
 
-        That is so from a registration beside a former server until the stream of the repair has opened.
+        That is so from a handover until the kubelet watches the second registration.
         """
         if not self._registered or self._server is None:
             return False

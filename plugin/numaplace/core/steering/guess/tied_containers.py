@@ -72,7 +72,7 @@ def kept_in(
             if not released and resource in snapshot.tallies and amount > listed.get(resource, 0):
                 name = "/".join(pod.key)
                 return StateUnknown(
-                    f"an init container of pod {name} keeps {resource} that List does not show"
+                    f"an init container of pod {name} keeps {resource} that PodResources does not show"
                 )
     return None
 

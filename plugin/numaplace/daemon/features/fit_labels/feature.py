@@ -205,4 +205,6 @@ class FitLabelsFeature(Feature):
                 async with asyncio.timeout(self._times.remove):
                     await self._write(dict.fromkeys(keys))
             except (PeerError, TimeoutError) as error:
-                self.services.log.warning("the Node keeps its fit labels", reason=str(error) or "timed out")
+                self.services.log.warning(
+                    "the Node's fit labels cannot be removed", reason=str(error) or "timed out"
+                )

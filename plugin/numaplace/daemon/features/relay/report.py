@@ -30,7 +30,7 @@ Without the limit, a plugin could flood the log by registering ever new names.
 MAX_TROUBLES = 256
 MAX_NAME = 100
 MAX_ERROR = 300
-AGAIN = "a vendor's device plugin answers again"
+AGAIN = "a vendor's device plugin responds again"
 
 _T = TypeVar("_T")
 
@@ -42,15 +42,15 @@ class VendorProblem(Enum):
     """
 
     UNREACHABLE = "cannot be reached"
-    SLOW = "keeps a pod waiting; the kubelet admits no other one meanwhile"
+    SLOW = "responds slowly, which delays the admission of all pods on the node"
     HANGS = "hangs"
     CHOICE_LATE = "responds too late to GetPreferredAllocation"
     CHOICE_FAILED = "fails GetPreferredAllocation"
-    LIST_REFUSED = "sent a list that is not taken"
-    LIST_REPAIRED = "sends devices that the kubelet would choke on"
+    LIST_REFUSED = "sent an unusable list of devices"
+    LIST_REPAIRED = "lists invalid devices, which were removed"
     NUMA_UNKNOWN = "has devices whose NUMA nodes are not found"
-    OPTIONS = "has registered with other options than before; they count once it has restarted"
-    FLOOD = "registers again and again; it has to wait for its answers"
+    OPTIONS = "has registered with changed options, which take effect when it restarts"
+    FLOOD = "registers too often, so its registrations are delayed"
     MALFORMED = "cannot register"
 
 
@@ -126,9 +126,9 @@ class RelayReport:
         """Report a *parked* plugin: numaplace keeps its registration, but does not use the plugin for now."""
         # The plugin can choose any name, so the name must not become a metric label.
         self._metrics.vendor_registered(None, VendorRegistrationResult.PARKED)
-        if new and not self._lines.take(self._clock()):
+        if new and self._may_log():
             self._log.warning(
-                "a vendor's device plugin is parked", resource=resource, endpoint=endpoint, reason=reason
+                "a vendor's device plugin is not used", resource=resource, endpoint=endpoint, reason=reason
             )
 
     def refused(self, resource: str, reason: str) -> None:
@@ -138,8 +138,13 @@ class RelayReport:
     def floods(self, resource: str) -> None:
         self._report_rate_limited(resource, VendorProblem.FLOOD)
 
+    def _may_log(self) -> bool:
+        """Return whether the rate limit allows another line now, and count that line."""
+        wait_seconds = self._lines.take(self._clock())
+        return wait_seconds == 0
+
     def _report_rate_limited(self, resource: str, trouble: VendorProblem, detail: str = "") -> None:
-        if (resource[:MAX_NAME], trouble) in self._current or not self._lines.take(self._clock()):
+        if (resource[:MAX_NAME], trouble) in self._current or self._may_log():
             self.trouble(resource, trouble, detail)
 
     def recalled(self, file: Path, recalled: Recalled) -> None:
@@ -153,11 +158,13 @@ class RelayReport:
             )
 
     def forgotten(self, endpoint: str) -> None:
-        self._log.info("removed a socket that no device plugin has registered with us", endpoint=endpoint)
+        self._log.info(
+            "removed a socket that no device plugin has registered with the relay", endpoint=endpoint
+        )
 
     def registry_problem(self, name: str, reason: str) -> None:
-        if not self._lines.take(self._clock()):
-            self._log.warning("plugins_registry of vendors' device plugins", name=name, reason=reason)
+        if self._may_log():
+            self._log.warning("the relay's plugins_registry has an unusable entry", name=name, reason=reason)
 
     def numa_unknown(self, resource: ResourceName, problems: tuple[str, ...]) -> None:
         """Report the errors of a lookup of NUMA nodes. If there are no errors, clear the earlier report."""
@@ -185,12 +192,12 @@ class RelayReport:
         self._metrics.set_vendor_connected(resource, connected=False)
         self._metrics.vendor_went(resource)
         self._log.info(
-            "a vendor's device plugin has gone", resource=resource, endpoint=endpoint, reason=reason
+            "a vendor's device plugin has disconnected", resource=resource, endpoint=endpoint, reason=reason
         )
 
     def gave_up(self, resource: ResourceName, grace_seconds: float) -> None:
         self._log.warning(
-            "a vendor's device plugin stays away; its devices are unhealthy until it is back",
+            "a vendor's device plugin has not reconnected; its devices are unhealthy until it does",
             resource=resource,
             seconds=grace_seconds,
             advice="numaplace unregisters the resource. If the plugin now registers with the kubelet, and "
@@ -232,7 +239,7 @@ class RelayReport:
         self._log.info("detached from a vendor's device plugin", resource=resource, reason=reason)
 
     def not_attached(self, resource: ResourceName, code: str, reason: str) -> None:
-        if not self._lines.take(self._clock()):
+        if self._may_log():
             self._log.info("not attached to a device plugin", resource=resource, code=code, reason=reason)
 
     async def choice(self, resource: ResourceName, vendor: Vendor, call: Awaitable[_T]) -> _T:

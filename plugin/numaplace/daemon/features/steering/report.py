@@ -19,7 +19,7 @@ from numaplace.metrics.steering import SteeringMetrics
 from numaplace.util.logs import EventLog
 from numaplace.util.problem_log import ProblemLog
 
-FAILED = "steering failed; all topology is published"
+FAILED = "steering failed; the kubelet alone chooses the NUMA nodes"
 
 ALLOCATION_DEPENDENT = frozenset(
     {
@@ -110,7 +110,7 @@ class SteeringReport:
     def tripped(self, pod: PodKey, decision: SteeringDecision, *, backoff_seconds: float) -> None:
         self.metrics.count_trip()
         self.log.warning(
-            "a pod was refused while topology was withheld; all is published",
+            "a pod was rejected while numaplace was steering; steering is paused",
             pod="/".join(pod),
             backoff_seconds=backoff_seconds,
             decision=list(decision_lines(decision)),

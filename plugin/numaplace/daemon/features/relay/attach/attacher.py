@@ -270,7 +270,7 @@ class Attacher:
             elif plugin.rivals:
                 plugin.rivals = self._rivals(plugin)
                 if not plugin.rivals:
-                    front.end("the second plugin has gone")
+                    front.end("the second plugin has exited")
             elif socket_identity(vendor.socket) != vendor.identity:
                 front.end("the plugin's socket was removed or replaced")
             elif self._is_bypassed(plugin):
@@ -417,7 +417,7 @@ class Attacher:
         # is not worth reporting for them.
         if name in self._relay.rules.named or any(device.nodes for device in devices):
             return UnattachedResource(
-                name, NotAttached.SOCKET_UNKNOWN, "no socket has a name that numaplace knows"
+                name, NotAttached.SOCKET_UNKNOWN, "no plugin's socket has a name that numaplace knows"
             )
         return None
 
@@ -522,7 +522,7 @@ class Attacher:
             )
         if not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
             await vendor.close()
-            return Obstacle(NotAttached.LIMIT, "the relay takes no further resource")
+            return Obstacle(NotAttached.LIMIT, "the relay has reached its limit of resources")
         self._crash_loop.attaching()
         self._report.attached(name, vendor, sees_connection=bool(survey.connections))
         self._attached[name] = plugin, asyncio.create_task(self._stay_attached(plugin, resource))

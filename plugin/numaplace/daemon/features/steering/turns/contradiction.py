@@ -59,5 +59,7 @@ class Contradiction:
                 # no longer contradict the model.
                 del self._rejected[key]
             elif key in holding and is_admitted(pod, model, snapshot):
-                self._evidence = f"the kubelet admitted pod {'/'.join(key)}, which the model rejects"
+                self._evidence = (
+                    f"the kubelet admitted pod {'/'.join(key)}, whose rejection numaplace predicted"
+                )
         return self._evidence
