@@ -16,7 +16,7 @@ from numaplace.doctor.findings import Finding
 CONNECTED = "numaplace_cluster_watch_connected"
 CALLS = "numaplace_cluster_watch_calls_total"
 DROPPED = "numaplace_cluster_dropped_objects"
-_WITHOUT_WATCH = "decisions use PodResources alone: a pod's other requests are not known"
+_WITHOUT_WATCH = "numaplace may not know all requests of a pod, and can split the pod"
 _ADVICE = {
     "401": "the token is not accepted: mount the service account's token (automountServiceAccountToken)",
     "403": "allow list and watch of pods for the daemon's service account (the chart's RBAC)",
