@@ -113,7 +113,8 @@ async def test_the_second_daemon_is_not_ready_before_it_can_use_the_api_server(s
 
     monkeypatch.setattr(ApiClient, "_import", import_slowly)
     async with site.serving(), site.serving(wait=False, http=http_anywhere(), env=env_of(site, api)) as new:
-        assert await new.page("/readyz") == (503, "the client of the API server is still loading\n")
+        status, text = await new.page("/readyz")
+        assert (status, text.partition(":")[0]) == (503, "the kubelet's configuration is not known yet")
         may_import.set()
         await until(is_ready)
         assert new.node.services.cluster.client.is_imported

@@ -146,19 +146,18 @@ async def test_a_mounted_file_that_was_replaced_on_the_node_says_nothing_of_it(s
     assert f"{held} was changed after the kubelet's start" in known.problem
 
 
-@pytest.mark.parametrize("status", [401, 403])
 async def test_without_the_right_both_ways_out_are_named(
-    site: Site, cluster: Cluster, api: FakeApiServer, status: int
+    site: Site, cluster: Cluster, api: FakeApiServer
 ) -> None:
     api.kubelets[NODE] = {}
-    api.refuse["configz"] = status
+    api.refuse["configz"] = 403
     known = await find_kubelet(config_of(site, None), cluster)
     assert (known.settings, known.transient) == (None, False)
     assert "nodes/configz (kubelet 1.33 or newer), or set kubelet.configFile" in known.problem
-    assert str(status) in known.problem
+    assert "403" in known.problem
 
 
-@pytest.mark.parametrize("status", [404, 500, 503])
+@pytest.mark.parametrize("status", [401, 500, 503])
 async def test_a_server_that_does_not_answer_may_answer_later(
     site: Site, cluster: Cluster, api: FakeApiServer, status: int
 ) -> None:
@@ -428,14 +427,51 @@ async def test_all_parts_share_one_lookup_per_kubelet() -> None:
     world.find = counted
     first, second = await asyncio.gather(world.probe.read(), world.probe.read())
     assert (first is second, len(lookups)) == (True, 1)
-    world.now += 61
+    world.now += 0.5
     await world.probe.read()
     assert len(lookups) == 1, "a refusal is retried later"
-    await world.probe.read(retry_seconds=60)
+    await world.probe.read(retry_seconds=0.5)
     assert len(lookups) == 2
     world.probe.kubelet_restarted()
     await world.probe.read()
     assert len(lookups) == 3
+
+
+@pytest.mark.parametrize("outage_seconds", [2, 35, 110])
+@pytest.mark.parametrize(
+    ("failure", "share"),
+    [
+        (KnownKubelet(transient=True), 0.05),
+        (KnownKubelet(ALIGNED, version_problem="no response"), 0.05),
+        (KnownKubelet(problem="403"), 1),
+        (KnownKubelet(ALIGNED, "the file; the Node is forbidden"), 1),
+    ],
+)
+async def test_no_pause_outlasts_the_outage(failure, share, outage_seconds):
+    world, found = World(), KnownKubelet(ALIGNED, version="v1.37.2")
+    ends_at = world.now + outage_seconds
+
+    async def find():
+        return failure if world.now < ends_at else found
+
+    world.find = find
+    while not (await world.probe.read()).version:
+        assert world.now - ends_at <= 1.5 + share * outage_seconds
+        world.now += 0.1
+
+
+async def test_the_version_is_kept_without_the_settings():
+    world, lookups = World(), iter([KnownKubelet(problem="403", version="v1.37.2")])
+
+    async def find():
+        return next(lookups, KnownKubelet(transient=True))
+
+    world.find = find
+    await world.probe.read()
+    assert world.probe.latest.version == "v1.37.2"
+    world.probe.kubelet_restarted()
+    await world.probe.read()
+    assert (world.probe.latest.version, world.probe.known.version) == ("v1.37.2", "")
 
 
 async def test_a_failed_lookup_is_retried_soon_and_loses_nothing() -> None:

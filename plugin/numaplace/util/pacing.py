@@ -6,6 +6,9 @@ from collections.abc import Callable, Hashable
 
 from numaplace.util.recent import Recent
 
+SLOW_GROWTH = 1.05
+"""With this ``growth``, a ``Backoff`` pauses for its first pause plus a twentieth of the outage so far."""
+
 
 class TokenBucket:
     """Allows ``burst`` calls at once and ``rate_per_second`` in the long run."""
@@ -43,15 +46,23 @@ class TokenBuckets:
 
 
 class Backoff:
-    """Computes the pauses between retries. They double from ``first_seconds`` up to ``longest_seconds``.
+    """Computes the pauses between retries. They grow from ``first_seconds`` up to ``longest_seconds``.
+
+    Each pause is ``growth`` times the previous one.
 
     ``chance`` returns random numbers from 0 to 1. If it is given, each pause is multiplied by a factor from
     0.5 to 1.5, so that the nodes of a cluster do not all retry at once.
     """
 
     def __init__(
-        self, *, first_seconds: float, longest_seconds: float, chance: Callable[[], float] | None = None
+        self,
+        *,
+        first_seconds: float,
+        longest_seconds: float,
+        growth: float = 2.0,
+        chance: Callable[[], float] | None = None,
     ) -> None:
+        self._growth = growth
         self._first = first_seconds
         self._longest = longest_seconds
         self._chance = chance
@@ -63,7 +74,7 @@ class Backoff:
         ``longest_seconds`` replaces the upper limit for this pause only.
         """
         pause = min(self._next_seconds, self._longest if longest_seconds is None else longest_seconds)
-        self._next_seconds = pause * 2
+        self._next_seconds = pause * self._growth
         return pause if self._chance is None else pause * (0.5 + self._chance())
 
     def reset(self) -> None:

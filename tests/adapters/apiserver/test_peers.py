@@ -170,3 +170,16 @@ async def test_the_gate_is_recognized_as_soon_as_a_slow_import_has_ended(api, cl
             assert not await peers.account_has("infra/gate", "10.0.0.6")
             clock.now += 1
     assert await peers.account_has("infra/gate", "10.0.0.6")
+
+
+@pytest.mark.parametrize("bearer", ["", "good"])
+async def test_the_gate_is_recognized_within_a_second_after_an_outage(api, client, bearer):
+    api.objects.by_path[PODS] = {"items": [pod(spec={"serviceAccountName": "gate"})]}
+    api.objects.tokens = {"good": ("system:serviceaccount:infra:gate", AUDIENCE)}
+    api.refuse["objects"], clock = 503, Clock()
+    peers = Peers(client, Account(), clock)
+    for _ in range(37):
+        assert not await peers.account_has("gate", "10.0.0.6", bearer)
+        clock.now += 1
+    api.refuse.clear()
+    assert await peers.account_has("gate", "10.0.0.6", bearer)

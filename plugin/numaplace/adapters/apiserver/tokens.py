@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable
-from contextlib import suppress
 
 import msgspec
 
@@ -25,7 +24,7 @@ The API server does not accept this audience as a credential. A token that is ca
 therefore only announce pods to a daemon, as the gate does.
 """
 
-KNOWN_SECONDS, RETRY_SECONDS, REVIEW_SECONDS = 30.0, 5.0, 2.0
+KNOWN_SECONDS, REFUSED_SECONDS, RETRY_SECONDS, REVIEW_SECONDS = 30.0, 5.0, 0.5, 2.0
 
 
 class _User(msgspec.Struct):
@@ -44,25 +43,27 @@ class _Review(msgspec.Struct):
 class Tokens:
     """Checks tokens with one TokenReview at a time, and caches the valid ones.
 
-    After a failed review, the client's address gets no further review for ``RETRY_SECONDS``.
+    After an invalid token, the client's address gets no further review for ``REFUSED_SECONDS``. If the API
+    server has not reviewed the token, the pause is only ``RETRY_SECONDS``.
     """
 
     def __init__(self, client: ApiClient, clock: Callable[[], float]) -> None:
         self._client = client
         self._clock = clock
         self._known: dict[tuple[str, str], float] = {}
-        self._failed_at: dict[str, float] = {}
+        self._paused_until: dict[str, float] = {}
         self._reviewing = asyncio.Lock()
 
     async def belongs_to(self, user: str, token: str, address: str) -> bool:
         if not self._is_known(user, token):
             async with self._reviewing:
                 now = self._clock()
-                self._failed_at = {one: at for one, at in self._failed_at.items() if now - at < RETRY_SECONDS}
-                if self._is_known(user, token) or address in self._failed_at:
+                self._paused_until = {one: until for one, until in self._paused_until.items() if now < until}
+                if self._is_known(user, token) or address in self._paused_until:
                     return self._is_known(user, token)
-                if await self._review(token) != user:
-                    self._failed_at[address] = now
+                if (owner := await self._review(token)) != user:
+                    pause_seconds = RETRY_SECONDS if owner is None else REFUSED_SECONDS
+                    self._paused_until[address] = self._clock() + pause_seconds
                     return False
                 self._known = {one: at for one, at in self._known.items() if now - at < KNOWN_SECONDS}
                 self._known[user, token] = now
@@ -71,11 +72,13 @@ class Tokens:
     def _is_known(self, user: str, token: str) -> bool:
         return self._clock() - self._known.get((user, token), -math.inf) < KNOWN_SECONDS
 
-    async def _review(self, token: str) -> str:
+    async def _review(self, token: str) -> str | None:
+        """Return the token's user, an empty string for an invalid token, or ``None`` without a review."""
         path, spec = "/apis/authentication.k8s.io/v1/tokenreviews", {"token": token, "audiences": [AUDIENCE]}
-        with suppress(PeerError, TimeoutError, ValueError):
+        try:
             async with asyncio.timeout(REVIEW_SECONDS):
                 text = await self._client.request("POST", path, body={"spec": spec}, limit_bytes=1 << 16)
             status = decode(text, _Review).status
-            return status.user.username if AUDIENCE in status.audiences else ""
-        return ""
+        except (PeerError, TimeoutError, ValueError):
+            return None
+        return status.user.username if AUDIENCE in status.audiences else ""

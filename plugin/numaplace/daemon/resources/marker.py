@@ -10,7 +10,7 @@ report counts them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import lru_cache
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
@@ -37,18 +37,22 @@ def _markers(nodes: tuple[int, ...]) -> tuple[Device, ...]:
 
 
 class MarkerSupply:
-    """Implements ``supply.Supply`` with a fixed list of markers."""
+    """Implements ``supply.Supply`` with a fixed list of markers, which it offers once ``delay`` returns."""
 
     external = True
     awaited = away = False
     unusable = NO_IDS
     choose = front = None
 
+    def __init__(self, delay: Callable[[], Awaitable[None]]) -> None:
+        self._delay = delay
+
     @property
     def options(self) -> pb.DevicePluginOptions:
         return pb.DevicePluginOptions()
 
     async def run(self, put: PutDevices) -> None:
+        await self._delay()
         put(_markers(()))
         await asyncio.Event().wait()
 

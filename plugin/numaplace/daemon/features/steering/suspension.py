@@ -109,6 +109,13 @@ class Suspension:
         usual = refused(Reason.KUBELET_STARTED), refused(Reason.STATE_UNKNOWN, TransientCause.NO_LIST)
         return self.why(settings) in usual
 
+    def awaits_kubelet(self, settings: Settings) -> bool:
+        """Return whether steering waits for the kubelet's first Lists, however long it has done so."""
+        why = self.why(settings)
+        if why == refused(Reason.STATE_UNKNOWN, TransientCause.NO_LIST):
+            return True
+        return why is not None and any(one.reason is Reason.KUBELET_STARTED for one in why.decision.refusals)
+
     def kubelet_lost(self) -> None:
         self.begin()
         if self._restarted_at is None:

@@ -1,0 +1,104 @@
+"""Keeps the marker from a node that has just started, until its daemon can steer.
+
+Pods with the *marker* (``daemon.resources.marker``) stay Pending until a Node offers it, and then arrive in
+one burst. If the daemon cannot steer yet, the kubelet puts them all on NUMA node 0, where they stay.
+
+The delay is safe only while the Node does not offer the marker. Otherwise the scheduler binds pods, and the
+kubelet rejects them. A starting kubelet reports that it has no markers, but a running one notices a daemon's
+exit up to 10 seconds late. So there is no delay if any daemon has offered the marker to the running kubelet.
+The empty file ``RECORD`` shows that: it gets the modification time of that kubelet's socket.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
+from numaplace.adapters.kubelet.plugin.watch import SocketWatch
+from numaplace.adapters.kubelet.sockets import socket_prefix, some_listener
+from numaplace.core.model.names import MARKER
+from numaplace.util.logs import EventLog
+
+RECORD = "marker-offered"
+LONGEST_SECONDS = 120.0
+POLL_SECONDS = 0.05
+
+
+class MarkerDelay:
+    """One daemon's delay. Create it before the daemon writes to its directory.
+
+    ``awaited`` returns why the daemon cannot steer yet, or an empty string. ``clock`` is monotonic.
+    """
+
+    def __init__(
+        self, watch: SocketWatch, awaited: Callable[[], str], *, log: EventLog, clock: Callable[[], float]
+    ) -> None:
+        self._watch = watch
+        self._awaited = awaited
+        self._log = log
+        self._clock = clock
+        # Versions before 0.12.0 keep no record, but each of their registrations changes this directory.
+        self._last_daemon_ns = _modified_ns(self._record.parent)
+        self._is_over = False
+        self.reason = ""
+        """Why the marker is being delayed, or an empty string."""
+
+    @property
+    def _record(self) -> Path:
+        return self._watch.directory / OWN_DIRECTORY / RECORD
+
+    async def wait(self) -> None:
+        """Return when the marker may be offered."""
+        if not (self._is_over or self._node_may_offer_it()):
+            self._write_record(0)
+            await self._wait_for_steering()
+        self._is_over = True
+
+    def registered(self) -> None:
+        """Note that the kubelet has accepted a registration, which is repeated after each of its starts."""
+        if self._is_over and (kubelet := self._watch.kubelet()):
+            self._write_record(kubelet.modified_ns)
+
+    async def _wait_for_steering(self) -> None:
+        until = self._clock() + LONGEST_SECONDS
+        try:
+            while awaited := self._awaited():
+                if self._clock() >= until:
+                    self._log.warning(
+                        "offering the marker although pods cannot be steered",
+                        reason=awaited,
+                        advice="run kubectl numaplace doctor",
+                    )
+                    return
+                self.reason = f"{MARKER} is not offered until pods can be steered: {awaited}"
+                await asyncio.sleep(POLL_SECONDS)
+        finally:
+            self.reason = ""
+
+    def _node_may_offer_it(self) -> bool:
+        kubelet = self._watch.kubelet()
+        if kubelet is None:
+            return False
+        if some_listener(self._watch.directory, f"{socket_prefix(MARKER)}*.sock"):
+            return True
+        if (recorded_ns := _modified_ns(self._record)) is not None:
+            return recorded_ns == kubelet.modified_ns
+        return self._last_daemon_ns is not None and self._last_daemon_ns >= kubelet.modified_ns
+
+    def _write_record(self, modified_ns: int) -> None:
+        # The handover's locks are in the same directory, and report it if that is not writable.
+        with suppress(OSError):
+            if _modified_ns(self._record) != modified_ns:
+                self._record.touch()
+                os.utime(self._record, ns=(modified_ns, modified_ns))
+
+
+def _modified_ns(path: Path) -> int | None:
+    try:
+        return path.stat().st_mtime_ns
+    except OSError:
+        return None

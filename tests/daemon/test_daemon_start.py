@@ -1,0 +1,204 @@
+"""A daemon's first minute: the marker, readiness and the handover wait until the daemon can steer."""
+
+from __future__ import annotations
+
+import json
+import os
+from contextlib import AsyncExitStack, asynccontextmanager
+
+import pytest
+from cluster_site import NODE, env_of
+from daemon_site import GPU, http_anywhere, until
+from gated_site import TIMES, bind, box, spec
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
+from numaplace.core.model.names import MARKER
+from numaplace.core.topology_manager.options import PolicyName
+from numaplace.daemon.endpoints import STARTING_SECONDS
+from numaplace.daemon.marker_delay import LONGEST_SECONDS, RECORD
+from steering_site import gpu_site
+from yaml import safe_load
+
+GATE_PODS = "/api/v1/namespaces/infra/pods"
+DELAYED = f"{MARKER} is not offered until pods can be steered: "
+
+
+class Booted:
+    """A node whose kubelet has just started. Its daemons read configz, and have a ready gate."""
+
+    def __init__(self, site, api):
+        self.site, self.api = site, api
+        api.kubelets[NODE] = safe_load((site.root / "kubelet.yaml").read_text())
+        api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": {"kubeletVersion": "v1.37.2"}}}
+        self.set_gate(ready=True)
+
+    def set_gate(self, *, ready):
+        status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}
+        self.api.objects.by_path[GATE_PODS] = {
+            "items": [{"spec": {"serviceAccountName": "gate"}, "status": status}]
+        }
+
+    @asynccontextmanager
+    async def daemon(self):
+        gate = {"serviceAccount": "infra/gate", "marker": True}
+        async with self.site.serving(
+            wait=False, times=TIMES, http=http_anywhere(), gate=gate, env=env_of(self.site, self.api)
+        ) as served:
+            object.__setattr__(served.steerer.context, "may_be_bound", None)
+            yield served
+
+    @property
+    def offers_marker(self):
+        return bool(self.site.kubelet.allocatable(MARKER))
+
+    @property
+    def lookups(self):
+        return sum(path.endswith("/configz") for _, path, _ in self.api.requests)
+
+    async def spread(self, served):
+        pods = [spec(name, box(devices={MARKER: 1})) for name in "ab"]
+        return [numa for one in pods for numa in await bind(self.site, served, one)]
+
+
+@pytest.fixture
+async def node(root, api):
+    site = gpu_site(root)
+    async with site.kubelet:
+        yield Booted(site, api)
+
+
+async def says(served, words, status=503):
+    async def is_said():
+        code, text = await served.page("/readyz")
+        return code == status and words in text
+
+    await until(is_said, f"/readyz to say {words!r}")
+
+
+async def ready(served):
+    await says(served, "ready", 200)
+
+
+@pytest.mark.parametrize(("call", "status"), [("configz", 500), ("configz", 401), ("objects", 503)])
+async def test_the_marker_comes_when_pods_can_be_steered_and_devices_come_at_once(node, call, status):
+    cause = "the kubelet's configuration is not known yet: kubelet.configFile is not set; "
+    node.api.refuse[call] = status
+    async with node.daemon() as served:
+        await says(served, DELAYED + cause)
+        await node.site.registered(GPU)
+        assert not node.offers_marker
+        off = json.loads((await served.page("/state"))[1])["off"]
+        assert any(one["why"].startswith(DELAYED + cause) for one in off)
+        node.api.refuse.clear()
+        await until(lambda: node.offers_marker)
+        assert served.steerer.suspension.why(served.steerer.settings) is None
+        await ready(served)
+        assert await node.spread(served) == [0, 1]
+
+
+async def test_the_marker_waits_for_a_gate_that_is_starting_too(node):
+    node.set_gate(ready=False)
+    async with node.daemon() as served:
+        await until(lambda: served.node.services.probe.aligns)
+        await says(served, DELAYED + "no pod of the gate is ready")
+        assert not node.offers_marker
+        node.set_gate(ready=True)
+        await ready(served)
+        assert node.offers_marker
+
+
+async def test_under_the_policy_none_nothing_waits_for_the_gate(root, api):
+    site = gpu_site(root, policy=PolicyName.NONE)
+    node = Booted(site, api)
+    node.set_gate(ready=False)
+    async with site.kubelet, node.daemon() as served:
+        await ready(served)
+        assert node.offers_marker
+
+
+@pytest.mark.parametrize("status", [403, 404], ids=["no permission", "no debugging handlers"])
+async def test_a_lasting_refusal_delays_nothing_and_is_retried_soon(node, status):
+    node.api.refuse["configz"] = status
+    async with node.daemon() as served:
+        await ready(served)
+        assert node.offers_marker
+        node.api.refuse.clear()
+        await until(lambda: served.node.services.probe.aligns)
+
+
+async def test_after_two_minutes_the_marker_comes_anyway_and_the_log_says_why(node):
+    node.api.refuse["configz"] = 500
+    async with node.daemon() as served:
+        await says(served, "configz cannot be read")
+        served.clock.skip(LONGEST_SECONDS)
+        await ready(served)
+        assert node.offers_marker
+        (line,) = served.log.events("offering the marker although pods cannot be steered")
+        assert "configz cannot be read" in line["reason"]
+
+
+@pytest.mark.parametrize("earlier", ["this version", "a version without the record", "a restarted kubelet"])
+async def test_after_a_restart_of_the_daemon_the_marker_comes_at_once_and_readiness_waits(node, earlier):
+    """The Node still offers the marker, so the kubelet would reject the pods that are bound meanwhile."""
+    async with node.daemon() as served:
+        await ready(served)
+        node.api.refuse["configz"] = 500
+        if earlier == "a restarted kubelet":
+            await node.site.kubelet.restart()
+            await until(lambda: node.offers_marker and served.node.resources.registered[MARKER])
+    if earlier == "a version without the record":
+        (node.site.kubelet.device_plugins_dir / OWN_DIRECTORY / RECORD).unlink()
+    await until(lambda: not node.offers_marker)
+    async with node.daemon() as served:
+        await until(lambda: node.offers_marker)
+        await says(served, "configz cannot be read")
+        served.clock.skip(STARTING_SECONDS)
+        await ready(served)
+
+
+@pytest.mark.parametrize("earlier", ["this version", "a version without the record"])
+async def test_after_a_reboot_the_marker_waits_again_also_for_a_second_daemon(node, earlier):
+    async with node.daemon() as served:
+        await ready(served)
+    directory = node.site.kubelet.device_plugins_dir / OWN_DIRECTORY
+    if earlier == "a version without the record":
+        (directory / RECORD).unlink()
+    os.utime(directory, (1, 1))
+    await node.site.kubelet.restart()
+    node.api.refuse["configz"] = 500
+    for _ in range(2):
+        async with node.daemon() as served:
+            await says(served, DELAYED)
+            await node.site.registered(GPU)
+            assert not node.offers_marker
+
+
+@pytest.mark.parametrize("outage_ends", [True, False])
+async def test_an_upgrade_waits_until_the_new_daemon_can_steer_or_for_half_a_minute(node, outage_ends):
+    async with AsyncExitStack() as old:
+        await ready(await old.enter_async_context(node.daemon()))
+        # As after a rollback to a version that leaves the record outdated.
+        os.utime(node.site.kubelet.device_plugins_dir / OWN_DIRECTORY / RECORD, (1, 1))
+        node.api.refuse["configz"] = 500
+        async with node.daemon() as new:
+            await says(new, "configz cannot be read")
+            if outage_ends:
+                node.api.refuse.clear()
+            else:
+                new.clock.skip(STARTING_SECONDS)
+            await ready(new)
+            lookups = node.lookups
+            await old.aclose()
+            await until(lambda: new.node.resources.registered.get(MARKER))
+            if outage_ends:
+                assert await node.spread(new) == [0, 1]
+                assert node.lookups == lookups, "the first registration is no restart of the kubelet"
+
+
+async def test_the_watch_of_pods_resumes_as_soon_as_the_kubelet_is_known(node, monkeypatch):
+    monkeypatch.setattr("numaplace.adapters.apiserver.watch.retry_after_seconds", lambda _: 3600)
+    node.api.refuse |= {"objects": 503, "list": 503}
+    async with node.daemon() as served:
+        await until(lambda: served.node.services.cluster.responded)
+        await says(served, "configz cannot be read")
+        node.api.refuse.clear()
+        await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)
