@@ -343,7 +343,7 @@ class RunningResource:
         if elsewhere:
             self._published.set()
             self._log.warning(
-                "another device plugin serves this resource; numaplace waits until that one has gone",
+                "another device plugin serves this resource; numaplace waits until that plugin exits",
                 resource=resource,
                 advice="remove the other plugin from this node, or give one of the two another resource name",
             )

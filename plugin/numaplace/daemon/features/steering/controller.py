@@ -128,7 +128,7 @@ class SteeringController:
         """
         if not self.probe.model.refuses:
             return False
-        what = f"devices of {resource} were withheld from a container that needed them"
+        what = f"steering hid devices of {resource} from a container that needed them"
         self.failed(SteeringFailure.ALIGNMENT, what)
         return True
 
