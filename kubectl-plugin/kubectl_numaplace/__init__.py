@@ -4,6 +4,7 @@ The plugin needs only kubectl and the standard library of Python 3.9, and import
 ``make schema`` packs it into the executable ``kubectl-numaplace``. Each layer uses only those below it::
 
     main                  turns a command line into a command, and errors into exit codes
+    pasting               adds the options that select the cluster to each printed command
     commands/             a module for each group of commands
     session               the context of one command, with the daemon of each node
     remote                runs numaplace in a daemon's pod, or in another one if a node is down

@@ -10,6 +10,7 @@ import re
 from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from kubectl_numaplace.errors import UsageError
 from kubectl_numaplace.records.fields import value_of
@@ -43,6 +44,9 @@ _CONNECTION_OPTIONS = (
     *("--as", "--as-group", "--as-uid", "--as-user-extra"),
     *("--request-timeout", "--cache-dir", "--kuberc", "-v", "--v"),
 )
+_SELECT_CLUSTER = ("--context=", "--cluster=", "--server=", "--proxy-url=", "--tls-server-name=")
+"""Behind a proxy or a TLS router, one address can stand for several clusters."""
+_URL_LOGIN = re.compile(r"^(--(?:server|proxy-url)=(?:\w+://)?)[^/]*@")
 _FOLLOW_FLAGS = ("-f", "-fp", "-pf", "--follow")
 _PASSED_FLAGS = (
     *_FOLLOW_FLAGS,
@@ -70,8 +74,9 @@ class Connection:
 
     def without_credentials(self) -> list[str]:
         """Return the options with which a printed command reaches the same cluster."""
-        options = [one for one in self.options if one.startswith(("--context=", "--cluster=", "--server="))]
-        return [*options, f"--kubeconfig={self.kubeconfig}"] if self.kubeconfig else options
+        options = [_URL_LOGIN.sub(r"\1", one) for one in self.options if one.startswith(_SELECT_CLUSTER)]
+        # The user may paste the command in another directory, as the advice of assess requires.
+        return [*options, f"--kubeconfig={Path(self.kubeconfig).absolute()}"] if self.kubeconfig else options
 
 
 @dataclass

@@ -10,6 +10,7 @@ import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
+from dataclasses import replace
 
 from kubectl_numaplace.arguments import Arguments, parse, validate
 from kubectl_numaplace.commands import completion, fleet, maintenance, node, pod
@@ -17,6 +18,7 @@ from kubectl_numaplace.commands.health import checks, doctor, support
 from kubectl_numaplace.console import Console
 from kubectl_numaplace.errors import CommandError, UsageError
 from kubectl_numaplace.kubectl import Kubectl
+from kubectl_numaplace.pasting import ClusterConsole
 from kubectl_numaplace.session import NoDaemonError, Session
 from kubectl_numaplace.signals import interrupt_on_signals
 from kubectl_numaplace.usage import help_of
@@ -79,6 +81,7 @@ def run(words: Sequence[str], env: Mapping[str, str], console: Console) -> int:
         validate(arguments)
     except CommandError as error:
         return _report(error, console)
+    console = ClusterConsole(console.out, console.err, arguments)
     with closing(Kubectl(arguments.connection, env, console)) as kubectl:
         if arguments.watch_seconds is None:
             return _run_once(Session(arguments, kubectl, console))
@@ -99,7 +102,7 @@ def _watch(arguments: Arguments, kubectl: Kubectl, console: Console, *, seconds:
     shown = ""
     while True:
         output = io.StringIO()
-        code = _run_once(Session(arguments, kubectl, Console(output, console.err)))
+        code = _run_once(Session(arguments, kubectl, replace(console, out=output)))
         # The age of a report's data differs each time, and is no change.
         text = _DATA_AGE.sub("", output.getvalue()).rstrip("\n")
         if not shown and (not text or code == UsageError.exit_code):

@@ -118,8 +118,8 @@ class Session:
         self._unread.clear()
 
     def command_line(self, *words: str) -> str:
-        """Return a kubectl command for the user to run, which reaches the same cluster."""
-        return shlex.join(["kubectl", *words, *self.arguments.connection.without_credentials()])
+        """Return a kubectl command for the user to run. The console adds the cluster's options."""
+        return shlex.join(["kubectl", *words])
 
 
 def some_of(names: Iterable[str]) -> str:

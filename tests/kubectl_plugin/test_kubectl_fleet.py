@@ -237,9 +237,9 @@ def test_fit_gets_nodes_budgets_pending_pods_and_the_context():
         budget,
         pod("waits", None, phase="Pending"),
     )
-    cluster.plugin("fit gpu=8 n1 --kubeconfig file --context", "a b")
+    cluster.plugin("fit gpu=8 n1 --kubeconfig /file --context", "a b")
     listing = read_listing(cluster.execs[0].appendix)
-    assert (listing.kubectl_options, listing.unread) == (("--context=a b", "--kubeconfig=file"), ())
+    assert (listing.kubectl_options, listing.unread) == (("--context=a b", "--kubeconfig=/file"), ())
     read = listing.cluster.nodes["n2"]
     assert (read.labels, [taint.key for taint in read.taints]) == (
         {"zone": "1"},
