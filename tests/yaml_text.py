@@ -18,5 +18,9 @@ def read_all_yaml(text: str) -> list[Any]:
     return list(yaml.load_all(text, Loader=_LOADER))
 
 
+def write_all_yaml(documents: list[Any]) -> str:
+    return yaml.dump_all(documents, Dumper=_DUMPER, sort_keys=False)
+
+
 def write_yaml(document: Any) -> str:
     return yaml.dump(document, Dumper=_DUMPER)

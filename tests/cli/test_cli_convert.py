@@ -116,6 +116,12 @@ def test_another_file_is_refused(text: str, why: str, run: Runner, tmp_path: Pat
         ("version: v1\nflags: {migStrategy: none}", "it is a configuration of the NVIDIA device plugin"),
         ("configList: []", "it is a configuration of the RDMA shared device plugin"),
         ("apiVersion: a/v1\nkind: SriovNetworkNodePolicy", "the ConfigMap device-plugin-config"),
+        ("---\napiVersion: a/v1\nkind: SriovNetworkNodePolicy\n" * 2, "the ConfigMap device-plugin-config"),
+        (
+            "{apiVersion: v1, kind: List, items: [{apiVersion: a/v1, kind: SriovNetworkNodePolicy}]}",
+            "the ConfigMap device-plugin-config",
+        ),
+        ("{}\n---\n{}", "usually sriovdp-config"),
     ],
 )
 def test_the_file_of_another_program_is_named(text: str, word: str, run: Runner, tmp_path: Path) -> None:

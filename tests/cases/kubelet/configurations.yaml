@@ -113,6 +113,7 @@
 - {config: {memoryManagerPolicy: Static, reservedMemory: [{numaNode: 0, limits: {memory: 9Gi}}], systemReserved: {memory: 9116Mi}}, refused: null}
 - {config: {memoryManagerPolicy: None, reservedMemory: [{numaNode: 0, limits: {memory: 100Mi}}]}, refused: null}
 - {config: {reservedMemory: [{numaNode: 0}]}, refused: null}
+- {config: {reservedMemory: [{numaNode: [0, 1], limits: {memory: 1Gi}}]}, refused: "reservedMemory[0]"}
 - {config: {featureGates: {MemoryQoS: true}}, refused: null}
 - {config: {featureGates: {MemoryQoS: "true"}}, refused: featureGates.MemoryQoS}
 - {config: {memoryThrottlingFactor: 0.9}, refused: null}

@@ -77,6 +77,19 @@
       numaNodes: [{id: 0, cpus: "0"}, {id: 1, cpus: "1"}]
       distances: [[10, 21]]
   problems: ["s.yaml:3: node.distances: must be 2 lists of 2 distances, one for each NUMA node in the order of their ids"]
+- id: a mistyped distance, with the option that reads the distances
+  text: |
+    node:
+      numaNodes: [{id: 0, cpus: "0"}, {id: 1, cpus: "1"}]
+      distances: [[10, 21], [21, 1O]]
+    kubelet: {topologyManagerPolicy: restricted, topologyManagerPolicyOptions: {prefer-closest-numa-nodes: "true"}}
+  problems: ['s.yaml:3: node.distances[1][1]: invalid value "1O"']
+- id: an empty row of distances
+  text: |
+    node:
+      numaNodes: [{id: 0, cpus: "0"}, {id: 1, cpus: "1"}]
+      distances: [[10, 21], []]
+  problems: ["s.yaml:3: node.distances: must be 2 lists of 2 distances"]
 - id: CPU topology
   text: |
     node:

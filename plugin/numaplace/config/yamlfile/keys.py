@@ -51,7 +51,7 @@ class Keys:
 
     def place(self, name: str) -> str:
         """Return the source location of a key, or that of the mapping if the key is not set."""
-        return self.section.key_where.get(name, self.where)
+        return self.section.place(name)
 
     def problem(self, text: str, *, name: str = "") -> None:
         path = self.path(name) if name else self.key

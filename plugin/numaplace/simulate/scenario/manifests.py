@@ -268,7 +268,9 @@ def _items(keys: Keys, *, default_kind: str) -> Iterator[tuple[str, Keys]]:
     The API server omits the kind of a PodList's items, so it is derived from the List's kind.
     """
     kind = text_at(keys.section, "kind")
-    if "items" in keys.section.entries and (not kind or kind.endswith("List")):
+    if isinstance(node := at(keys.section, "kind"), Items | Section):
+        keys.problem(f"is {kind_name(node)}: {_EXPECTED}", name="kind")
+    elif "items" in keys.section.entries and (not kind or kind.endswith("List")):
         for item in keys.mappings("items"):
             yield from _items(item, default_kind=kind.removesuffix("List") or "Pod")
     else:

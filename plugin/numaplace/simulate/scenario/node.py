@@ -144,11 +144,14 @@ def _read_distances(keys: Keys, count: int) -> tuple[tuple[int, ...], ...]:
     if isinstance(node, Scalar):
         node = replace(node, text=_NUMACTL_LABELS.sub("", node.text).strip())
     rows = [_split(row, None) for row in _parts(_split(node, "\n"))]
+    before = keys.problems.total
     found = tuple(
         keys.read(ListOf(_DISTANCE), row, name=f"distances[{number}]", default=())
         for number, row in enumerate(rows)
     )
-    if len(rows) != count or any(row and len(row) != count for row in found):
+    if keys.problems.total > before:
+        return ()
+    if len(rows) != count or any(len(row) != count for row in found):
         keys.problem(f"must be {allowed}", name="distances")
         return ()
     return found

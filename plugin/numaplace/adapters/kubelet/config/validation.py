@@ -356,7 +356,8 @@ def _reserved_memory(document: Document) -> Problems:
     seen = set()
     entries = document.get("reservedMemory")
     for number, entry in enumerate(entries if isinstance(entries, list) else ()):
-        node = entry.get("numaNode", 0) if isinstance(entry, dict) else 0
+        # ``wrong_types`` reports a value that is no number, which may be a list.
+        node = str(entry.get("numaNode", 0) if isinstance(entry, dict) else 0)
         for name, value in mapping(entry if isinstance(entry, dict) else {}, "limits").items():
             key = f"reservedMemory[{number}].limits.{name}"
             if name != "memory" and not str(name).startswith("hugepages-"):
