@@ -2,7 +2,8 @@
 # runc for CPUs and NUMA nodes that this machine does not have. What a container runtime tells it of them is kept from
 # the kernel, and noted as the kernel would show it: in cgroups (version 2) of the simulated machine, the folder `host`
 # beside this script. `cgroups` has a link to each container's, by its id. While there is a file `honest` beside this
-# script, the kernel is told, and refuses them.
+# script, the kernel is told, and refuses them. If there is a file `hold`, the next creation of a container other than a
+# sandbox renames it to `held`, and waits until that is gone.
 set -euo pipefail
 folder=${0%/*}
 container=${*: -1}
@@ -47,6 +48,9 @@ case $words in
         echo "${first:-}" >"$group/cpuset.first"
     fi
     echo "$document" >"$config"
+    if [[ -e $folder/hold && $document != *'container-type":"sandbox"'* ]] && mv "$folder"/{hold,held}; then
+        while [ -e "$folder/held" ]; do sleep 0.05; done
+    fi
     ;;
 *" update "*)
     ! honest || exec runc "$@"

@@ -7,6 +7,7 @@
 #   e2e/cluster/run.sh --cluster kind ...     the same tests on kind, where there is docker (e2e/kind/README.md)
 #
 # NUMAPLACE_E2E_SERVERS=1.34 replaces the control plane, as NUMAPLACE_KUBELET=FILE does the kubelet.
+# NUMAPLACE_E2E_CONTAINERD=1.7 or 2.1 replaces containerd with Debian's, and omits CRI-O from test_runtimes.py.
 # Needs root and a .venv (`make e2e-cluster` makes it).
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -63,6 +64,7 @@ declare -A needs=(
     [test_workstation.py]=controlplane
     [test_stories.py]="$gated older_kubelet"
 )
+[ -z "${NUMAPLACE_E2E_CONTAINERD:-}" ] || needs[test_runtimes.py]="kubelet pause containerd"
 # Command and Debian package.
 needed="runc runc
 ip iproute2
@@ -145,7 +147,9 @@ case ${NUMAPLACE_E2E_SERVERS:-} in
 1.34) servers=servers_34 ;;
 *) die "NUMAPLACE_E2E_SERVERS=$NUMAPLACE_E2E_SERVERS: must be 1.34, or empty" ;;
 esac
+[ -z "${NUMAPLACE_E2E_CONTAINERD:-}" ] || wanted=${wanted// containerd / }
 built=$(./build.sh "$wanted $servers") || die "the build failed"
+[ -z "${NUMAPLACE_E2E_CONTAINERD:-}" ] || built+=$'\n'containerd=$(./debian_containerd.sh "$NUMAPLACE_E2E_CONTAINERD")
 if [[ $wanted == *" image "* ]]; then
     [ -n "${NUMAPLACE_IMAGE:-}" ] || install_missing $'debootstrap debootstrap\nbuildah buildah'
     built+=$'\n'image=${NUMAPLACE_IMAGE:-$(./image.sh)}

@@ -47,6 +47,37 @@ state = "{state}"
       SystemdCgroup = false
 """
 
+DEBIANS_VERSION = os.environ.get("NUMAPLACE_E2E_CONTAINERD", "")
+"""The older containerd that replaces the built one (debian_containerd.sh), or an empty string."""
+
+_OLDER_CONFIGURATION = """
+version = 2
+root = "{folder}/root"
+state = "{state}"
+
+[timeouts]
+  'io.containerd.timeout.task.state' = "30s"
+
+[plugins.'io.containerd.nri.v1.nri']
+  disable = false
+
+[plugins.'io.containerd.grpc.v1.cri']
+  sandbox_image = "{sandbox}"
+  restrict_oom_score_adj = true
+  enable_cdi = true
+  [plugins.'io.containerd.grpc.v1.cri'.cni]
+    bin_dir = "/usr/lib/cni"
+    conf_dir = "{folder}/net"
+  [plugins.'io.containerd.grpc.v1.cri'.containerd]
+    snapshotter = "{snapshotter}"
+  [plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc]
+    runtime_type = "io.containerd.runc.v2"
+    runtime_path = "{shim}"
+    [plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc.options]
+      BinaryName = "{oci_runtime}"
+      SystemdCgroup = false
+"""
+
 
 def pod_network(subnet: str) -> dict[str, object]:
     """Return the CNI configuration of a node's bridge."""
@@ -120,7 +151,7 @@ def containerd(
     (folder / "net").mkdir(parents=True)
     (folder / "net/10-pods.conflist").write_text(json.dumps(pod_network(space.spec.pod_subnet)))
     (folder / "config.toml").write_text(
-        _CONFIGURATION.format(
+        (_OLDER_CONFIGURATION if DEBIANS_VERSION else _CONFIGURATION).format(
             folder=folder,
             state=_STATE,
             snapshotter=os.environ.get("NUMAPLACE_CLUSTER_SNAPSHOTTER", "overlayfs"),

@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import contextlib
 import json
+import operator
 import os
 import random
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field, replace
 from itertools import count
 from pathlib import Path
@@ -24,6 +25,7 @@ from typing import TYPE_CHECKING
 import grpc
 import pytest
 from cluster.large_node import RUNTIMES, TOPOLOGY, LargeNode, is_connected, large_node
+from cluster.runtime import DEBIANS_VERSION
 from expected_variables import expected, ours
 from harness.daemon import Daemon
 from harness.emulated import EmulatedKubelet, emulated_kubelet
@@ -49,6 +51,10 @@ MOST_EXCLUSIVE = 14
 
 MOST_CONTAINERS = 10
 
+BURSTS = int(os.environ.get("NUMAPLACE_CLUSTER_RUNTIME_BURSTS", "3"))
+BURST = (0, 0, 2, 0, 0, 3)
+"""The whole CPUs of each pod of a burst."""
+
 
 @dataclass
 class Running:
@@ -72,6 +78,10 @@ class Node:
     containers: list[Running] = field(default_factory=list)
 
     def start(self, name: str, cpus: int, *, vfs: int = 0) -> None:
+        self.admit(name, cpus, vfs=vfs)()
+
+    def admit(self, name: str, cpus: int, *, vfs: int = 0) -> Callable[[], None]:
+        """Admit a pod, and return the function that starts it."""
         devices = {ResourceName(VF): vfs} if vfs else {}
         pod = PodSpec(
             "default",
@@ -80,15 +90,25 @@ class Node:
         )
         admission = self.kubelet.admit_spec(pod)
         numa = self.large.hardware.node_of[admission.containers["main"][ResourceName(VF)][0]] if vfs else None
-        sandbox = self.cri.run_pod(name, admission.uid, guaranteed=cpus > 0)
-        made = self.cri.run_container(sandbox, "main", cpus=cpus)
-        self.containers.append(Running(made, pod, sandbox, cpus, numa))
+
+        def start() -> None:
+            sandbox = self.cri.run_pod(name, admission.uid, guaranteed=cpus > 0)
+            made = self.cri.run_container(sandbox, "main", cpus=cpus)
+            self.containers.append(Running(made, pod, sandbox, cpus, numa))
+
+        return start
 
     def end(self, one: Running) -> None:
         self.containers.remove(one)
         self.cri.end_container(one.id)
         self.cri.end_pod(one.sandbox)
         self.kubelet.remove(one.pod)
+
+    def end_all(self) -> None:
+        """End the shared containers first, so that the others' ends update none."""
+        with ThreadPoolExecutor(MOST_CONTAINERS) as pool:
+            for has_cpus in (False, True):
+                list(pool.map(self.end, [one for one in self.containers if bool(one.cpus) == has_cpus]))
 
     def restart(self, one: Running) -> None:
         """Let a container end and make it again, as the kubelet does with one that has crashed."""
@@ -126,6 +146,11 @@ class Node:
         beside = {one.id: one.numa for one in self.containers if one.numa is not None}
         return self.large.cpu_trouble({one.id: one.cpus for one in self.containers}, beside)
 
+    def overlaps(self) -> int:
+        """Return the number of shared containers that run on another container's exclusive CPUs."""
+        exclusive = {cpu for one in self.containers if one.cpus for cpu in self.large.cpus(one.id)}
+        return sum(bool(exclusive & self.large.cpus(one.id)) for one in self.containers if not one.cpus)
+
     def settle(self, what: str) -> None:
         """Wait until nothing is wrong: a runtime tells of a container's end a moment later."""
         until(
@@ -137,7 +162,7 @@ class Node:
         )
 
 
-@pytest.fixture(scope="module", params=RUNTIMES)
+@pytest.fixture(scope="module", params=["containerd"] if DEBIANS_VERSION else RUNTIMES)
 def running(request: pytest.FixtureRequest) -> Iterator[Node]:
     cpus = {one.id: frozenset(one.cpus) for one in TOPOLOGY.nodes}
     machine = EmulatedNode(NumaTopology(tuple(cpus), cpus), static_cpus=False, static_memory=False)
@@ -166,8 +191,7 @@ def running(request: pytest.FixtureRequest) -> Iterator[Node]:
 @pytest.fixture
 def node(running: Node) -> Iterator[Node]:
     yield running
-    for one in list(running.containers):
-        running.end(one)
+    running.end_all()
 
 
 def test_a_container_gets_its_missing_variables_together_with_its_cpus(node: Node) -> None:
@@ -253,17 +277,63 @@ def test_no_cpu_twice_and_none_lost(node: Node) -> None:
         print(f"{what}: {times} times, {took[what] / times:.2f} s each")
 
 
+@pytest.mark.timeout(120 + 120 * BURSTS)
 def test_containers_that_start_at_once_keep_off_exclusive_cpus(node: Node) -> None:
-    """containerd loses an update of a container that is starting."""
-    for burst in range(3):
-        with ThreadPoolExecutor(6) as pool:
-            list(pool.map(node.start, [f"b{burst}-{number}" for number in range(6)], [0, 0, 2, 0, 0, 3]))
-        if "containerd" not in str(node.cri.version()):
-            # Its NRI is too old for updates that it has not asked for.
-            node.start(f"b{burst}", 0)
-        node.settle("a burst")
-        for one in list(node.containers):
-            node.end(one)
+    """containerd loses an update of a container that is starting. No later container may be needed."""
+    overlaps = []
+    for burst in range(BURSTS):
+        starts = [node.admit(f"b{burst}-{number}", cpus) for number, cpus in enumerate(BURST)]
+        with ThreadPoolExecutor(len(starts)) as pool:
+            list(pool.map(operator.call, starts))
+        if not DEBIANS_VERSION:
+            node.settle("a burst")
+        overlaps.append(node.overlaps())
+        if not overlaps[-1]:
+            assert not node.trouble()
+        node.end_all()
+    print(f"shared containers on exclusive CPUs after each burst: {overlaps}")
+    assert not any(overlaps)
+
+
+@pytest.mark.skipif(not DEBIANS_VERSION, reason="measures the overlaps that only an older containerd leaves")
+@pytest.mark.timeout(120 + 120 * BURSTS)
+@pytest.mark.parametrize("late", ["pods", "daemon"])
+def test_the_next_container_ends_the_overlaps_of_a_burst(node: Node, late: str) -> None:
+    """Either the pods arrive within a second, or the daemon connects while they start."""
+    if late == "daemon" and DEBIANS_VERSION == "1.7":
+        pytest.skip("a plugin's registration during a burst can deadlock containerd before 1.7.26")
+    chance, overlaps = random.Random(SEED), []
+    socket, hidden = node.large.nri_socket, node.large.nri_socket.with_suffix(".hidden")
+    for burst in range(BURSTS):
+        if late == "daemon":
+            node.restart_daemon(lambda: socket.rename(hidden))
+            node.daemon.wait_ready(limit_seconds=90)
+        with ThreadPoolExecutor(len(BURST)) as pool:
+            starts = []
+            for number, cpus in enumerate(chance.sample(BURST, len(BURST))):
+                starts.append(pool.submit(node.start, f"{late}{burst}-{number}", cpus))
+                time.sleep(chance.uniform(0, 2 / len(BURST)))
+            if late == "daemon":
+                wait(starts, return_when=FIRST_COMPLETED)
+                hidden.rename(socket)
+            for start in starts:
+                start.result()
+        until(node.connected, "the runtime to be connected", limit_seconds=90)
+        # The runtime applies the updates of the first response before it handles this event.
+        node.cri.end_pod(node.cri.run_pod("empty", f"empty-{late}{burst}", guaranteed=False))
+        overlaps.append(node.overlaps())
+        node.start(f"{late}{burst}", 0)
+        node.settle("the next container's start")
+        node.end_all()
+    print(f"shared containers on exclusive CPUs after each burst, with late {late}: {overlaps}")
+
+
+def test_a_container_that_is_starting_keeps_off_the_cpus_of_an_admitted_pod(node: Node) -> None:
+    shared, exclusive = node.admit("shared", 0), node.admit("exclusive", 3)
+    with ThreadPoolExecutor(1) as pool, node.large.holding(lambda: pool.submit(shared)):
+        exclusive()
+    assert len(node.containers) == 2
+    node.settle("both starts")
 
 
 def test_a_cpuset_that_the_kernel_refuses_costs_no_pod(node: Node) -> None:

@@ -22,6 +22,7 @@ from numaplace.adapters.nri.starting import takes_unasked_updates
 from numaplace.adapters.nri.values import Adjustment, Container, Created, Pod, Resources, Runtime, Update
 from numaplace.api.nri import DegradedContainer
 from numaplace.core.managers.cpu.bits import bits_of, cpus_of
+from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.model import pod as requested
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import PodUid
@@ -30,8 +31,10 @@ from numaplace.core.pinning.annotation import ANNOTATION, to_annotation
 from numaplace.core.pinning.degraded import Degraded
 from numaplace.core.pinning.follow import LeftAlone
 from numaplace.core.pinning.ledger import Holding, Ledger, exclusive_bits, shared_bits
+from numaplace.core.pinning.lifecycle import named
 from numaplace.core.pinning.restore import RunningContainer, foreign_holding, restore, with_idle, within
 from numaplace.daemon.features.pinning.applied import other_cpus
+from numaplace.daemon.features.pinning.bursts import held_bits, reserving_for_pending, stop_avoiding
 from numaplace.daemon.features.pinning.crio import as_they_run, is_partitioned, since_creation
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
 from numaplace.daemon.features.pinning.holdings import BY_CPU, PLAN_SECONDS, Holdings
@@ -50,6 +53,7 @@ from numaplace.daemon.features.pinning.specs import (
 from numaplace.daemon.features.pinning.starts import FailedStarts, with_their_pods
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.pod_specs import PodSpecs
+from numaplace.util.deadline import Deadline
 from numaplace.util.slices import in_slices
 
 WAIT_SECONDS = 0.6
@@ -251,12 +255,16 @@ class ExclusiveCpus(Plugin):
             return Adjustment()
         spec, known = self._spec(pod, container), known_spec(pod, self._pods.specs)
         is_pinned, before = holdings.is_pinned(spec, running.name), (known, self._node.now.listed)
+        until = asyncio.get_running_loop().time() + WAIT_SECONDS
+        deadline = Deadline(self._clock, self._clock() + WAIT_SECONDS + PLAN_SECONDS)
         if is_pinned:
             await self._refresh(pod, container)
         else:
             await self._devices.refresh([(pod, container.name)])
+        if self._lends and not exclusive_cpus(spec, named(spec, running.name)):
+            await self._read_admitted(until=until)
         known = known_spec(pod, self._pods.specs)
-        if is_pinned and (known is not before[0] or self._node.now.listed is not before[1]):
+        if known is not before[0] or (is_pinned and self._node.now.listed is not before[1]):
             spec = self._spec(pod, container)
         holdings.release_ended()
         if (holding := self.ledger.holdings.get(running.key)) is not None and holding.foreign:
@@ -266,6 +274,10 @@ class ExclusiveCpus(Plugin):
             holdings.next_container(spec, running.name, spec_is_known=known is not None)
         self.holdings.fit(running, spec, until_seconds=self._clock() + PLAN_SECONDS, may_fail=self._required)
         holding = self.ledger.holdings.get(running.key) or Holding()
+        if self._lends and not holding.cpu_bits:
+            specs, listed = self._pods.specs, self._node.now.listed.entries
+            await in_slices(reserving_for_pending(holdings, specs, listed=listed, deadline=deadline))
+            running.avoided_bits = held_bits(self.ledger)
         beside_bits = self._running.beside(self._effective()).get(running.key, 0) if running.follows else 0
         if holding.cpu_bits or holding.memory or beside_bits:
             # Report after the response has been sent.
@@ -298,6 +310,7 @@ class ExclusiveCpus(Plugin):
         else:
             self._running.start(running)
         self._starts.started(running.key)
+        self._stop_avoiding(self._effective())
 
     async def update_container(
         self, pod: Pod, container: Container, requested: Resources
@@ -445,6 +458,17 @@ class ExclusiveCpus(Plugin):
                     keys, timeout_seconds=SPEC_SECONDS, server_timeout_seconds=SPEC_SECONDS
                 )
 
+    async def _read_admitted(self, *, until: float) -> None:
+        """Read the admitted pods and their specs, at most until the event loop's time ``until``."""
+        if not self._pods.has_source:
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(until):
+                await self._devices.refresh((), always=True)
+                missing = self._node.now.listed.entries.keys() - self._pods.specs.pods.keys()
+                # Do not wait for the API server: it may never report a static pod.
+                await self._pods.arrived(missing, timeout_seconds=WAIT_SECONDS, server_timeout_seconds=0)
+
     async def _list_if_any_idle(self, *, but: str = "") -> None:
         if self.holdings.idle_pods - {but}:
             await self._devices.refresh((), always=True)
@@ -529,16 +553,22 @@ class ExclusiveCpus(Plugin):
 
         If the runtime does not accept unsolicited updates, numaplace cannot widen the shared pool when a pod
         ends. So as soon as a pod has no container left, its CPUs are lent to the shared pool. They stay
-        reserved in the real ledger, so no other container gets them exclusively.
+        reserved in the real ledger, so no other container gets them exclusively, and new shared containers
+        avoid them (``bursts``).
         """
         if not self._lends:
             return self.ledger
         of_pod = self._running.of_pod
         return self.ledger.without([key for key in self.ledger.holdings if not of_pod(key[0])])
 
+    def _stop_avoiding(self, effective: Ledger) -> None:
+        if self._lends and stop_avoiding(self._running, self.ledger, effective=effective):
+            self._sent = None
+
     def _updates(self) -> Sequence[Update]:
         """Return the updates that make the containers match the ledger."""
         effective = self._effective()
+        self._stop_avoiding(effective)
         if effective is self._sent or effective == self._sent or self._others_pin():
             return ()
         self._sent = effective

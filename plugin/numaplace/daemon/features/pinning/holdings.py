@@ -20,7 +20,7 @@ from numaplace.core.managers.cpu.bits import bits_of, cpu_list, cpus_of
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.memory.requests import is_placed
 from numaplace.core.model import pod as requested
-from numaplace.core.model.mask import union_of
+from numaplace.core.model.mask import union_of, width
 from numaplace.core.model.names import CPU, IdsByResource, PodKey
 from numaplace.core.model.pod import ContainerKind, PodUid
 from numaplace.core.pinning.allocator import Allocator
@@ -380,7 +380,7 @@ class Holdings:
         finished = {one.name for one in whole.init_containers if one not in spec.init_containers}
         held = {owner: ids for owner, ids in held.items() if owner not in finished}
         try:
-            self.ledger, plans = assign(
+            planned, plans = assign(
                 self.allocator,
                 self.ledger,
                 spec,
@@ -390,15 +390,41 @@ class Holdings:
                 interrupt=Deadline(self._clock, until_seconds),
             )
         except TimeoutError:
-            masks = {one.name: union_of(self._devices.of(pod, one.name)) for one in spec.in_order}
+            masks = self._device_masks(pod, spec)
             if fits_reservation(self.allocator, self.ledger, spec, name, masks=masks):
                 self.ledger = self.ledger.created(spec.uid, name)
             else:
                 self._report.fell_back(pod, name)
                 self.ledger = assign_cpus(self.allocator, self.ledger, spec, name, mask=masks[name])
             return ()
+        if self._keeps_reservation(pod, spec, name, planned=planned):
+            self.ledger = self.ledger.created(spec.uid, name)
+            return ()
+        self.ledger = planned
         self._count(spec.uid, plans.values())
         return plans[name].lacking if name in plans else ()
+
+    def _device_masks(self, pod: Pod, spec: requested.Pod) -> Mapping[str, int]:
+        return {one.name: union_of(self._devices.of(pod, one.name)) for one in spec.in_order}
+
+    def _keeps_reservation(self, pod: Pod, spec: requested.Pod, name: str, *, planned: Ledger) -> bool:
+        """Return whether the pod keeps its reserved CPUs, because a starting container avoids them.
+
+        See the module ``bursts``. The new plan wins if it has another number of NUMA nodes: a split lasts as
+        long as the pod, and an overlap only until the next container starts.
+        """
+        if spec.uid not in self.ledger.planned_at:
+            return False
+        reserved, new = (
+            union_of(holding.cpu_bits for holding in ledger.of_pod(spec.uid).values())
+            for ledger in (self.ledger, planned)
+        )
+        mask_of_cpus = self.allocator.mask_of_cpus
+        return (
+            bool(reserved & self.running.avoided_by_starting())
+            and width(mask_of_cpus(reserved)) == width(mask_of_cpus(new))
+            and fits_reservation(self.allocator, self.ledger, spec, name, masks=self._device_masks(pod, spec))
+        )
 
     def _resize(self, running: Running, spec: requested.Pod, *, device_masks: Collection[int]) -> str:
         """Resize a holding to match the spec. Return the reason if its number of CPUs cannot change."""

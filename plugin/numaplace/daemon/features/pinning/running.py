@@ -12,6 +12,7 @@ from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import NO_QUOTA, Container, ContainerState, Pod, Resources, Update
 from numaplace.core.managers.cpu.bits import cpu_list
 from numaplace.core.managers.cpu.state import ContainerKey
+from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import PodUid
 from numaplace.core.pinning.allocator import Allocator
@@ -39,6 +40,7 @@ class Running:
     - ``first_bits`` is a bit set of the exclusive CPUs that the container was created with. If those are not
       known, the first exclusive CPUs that numaplace saw for the container are used instead.
     - ``keeps_quota`` is true if the container's CPU limit may have changed since its creation (``_quota``).
+    - ``avoided_bits`` are other pods' CPUs that it must not get, even while they are shared (``bursts``).
     """
 
     id: str
@@ -54,6 +56,7 @@ class Running:
     follows: Follower | None = None
     first_bits: int = 0
     keeps_quota: bool = False
+    avoided_bits: int = 0
 
     @property
     def name(self) -> str:
@@ -132,22 +135,30 @@ class RunningContainers:
         followers = {running.key: running.follows for running in self.by_id.values() if running.follows}
         return shared_beside(self.allocator, ledger, followers)
 
+    def avoided_by_starting(self) -> int:
+        """Return the CPUs that containers avoid which have not started yet."""
+        return union_of(one.avoided_bits for one in self.by_id.values() if not one.started)
+
     def updates(self, ledger: Ledger, containers: Iterable[Running] | None = None) -> list[Update]:
         """Return the updates that are needed, and record them as sent."""
-        holdings, pool = ledger.holdings, cpu_list(shared_bits(self.allocator, ledger))
+        holdings, pool_bits = ledger.holdings, shared_bits(self.allocator, ledger)
+        pool = cpu_list(pool_bits)
         is_pool = (pool, "") if pool == self.all_cpus else (pool,)
         updates, special = [], []
         for running in self.by_id.values() if containers is None else containers:
             if running.frozen:
                 continue
-            if running.follows or running.mems or running.cpu_quota < 0 or running.key in holdings:
+            has_own_cpus = running.follows or running.avoided_bits or running.key in holdings
+            if has_own_cpus or running.mems or running.cpu_quota < 0:
                 special.append(running)
             elif running.cpus not in is_pool:
                 running.cpus = pool
                 updates.append(Update(running.id, pool))
         beside = self.beside(ledger) if any(running.follows for running in special) else {}
         for running in special:
-            cpus = cpu_list(beside[running.key]) if running.key in beside else pool
+            bits = beside.get(running.key, pool_bits)
+            bits = bits & ~running.avoided_bits or bits
+            cpus = pool if bits == pool_bits else cpu_list(bits)
             if update := self._update(running, holdings.get(running.key), pool=cpus):
                 updates.append(update)
         self.updated.update([update.container_id for update in updates])
