@@ -2,20 +2,30 @@
 # another on the empty node, whose kubelet has the policy single-numa-node, the scope pod and the static managers.
 #
 #   kubectl numaplace scenario NODE -o json | jq -f pod-sizes.jq | numaplace simulate -
+#
+# To check other settings (docs/kubelet.md), give jq only those that change. The node's other settings then stay:
+#
+#   jq --argjson change '{"topologyManagerPolicy": "restricted"}' -f pod-sizes.jq
 
-(.node.numaNodes | map(select(.cpus != null and .cpus != ""))) as $withCpus
+($ARGS.named.change // {
+  topologyManagerPolicy: "single-numa-node",
+  topologyManagerScope: "pod",
+  cpuManagerPolicy: "static",
+  memoryManagerPolicy: "Static"
+}) as $change
+| (.node.numaNodes | map(select(.cpus != null and .cpus != ""))) as $withCpus
 
 # A static manager needs a reservation. Where the node has no such manager yet, assume that of docs/steering.md: one
 # CPU and 1 GiB on each NUMA node.
 | def with_static_cpu_manager:
-    if .cpuManagerPolicy == "static" then .
+    if .cpuManagerPolicy == "static" or $change.cpuManagerPolicy != "static" then .
     else
       .cpuManagerPolicy = "static"
       | .reservedSystemCPUs //= ($withCpus | map(.cpus | tostring | match("\\d+").string) | join(","))
     end;
 
   def with_static_memory_manager:
-    if .memoryManagerPolicy == "Static" then .
+    if .memoryManagerPolicy == "Static" or $change.memoryManagerPolicy != "Static" then .
     else
       del(.systemReserved, .kubeReserved, .evictionHard)
       | .memoryManagerPolicy = "Static"
@@ -23,6 +33,6 @@
     end;
 
   .kubelet |= (with_static_cpu_manager | with_static_memory_manager)
-| .kubelet += {topologyManagerPolicy: "single-numa-node", topologyManagerScope: "pod"}
+| .kubelet += $change
 | .steps = [.running[] | {create: del(.holds)}]
 | del(.running, .placement)

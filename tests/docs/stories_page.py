@@ -41,3 +41,8 @@ KUBELET = {
     for key, value in yaml_block("kind: KubeletConfiguration").items()
     if key not in ("apiVersion", "kind")
 }
+
+((BOOT_RULE_FILE, BOOT_RULE),) = re.findall(
+    r"(?s)`(/etc/tmpfiles.d/\S+)`.*?```text\n(.*?)```", PAGE.read_text()
+)
+"""The path and the content of the file that deletes the memory manager's state at boot."""

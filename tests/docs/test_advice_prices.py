@@ -19,6 +19,7 @@ MARKER_PRICE = r"MARKER_PRICE|docs/production.md#under-an-aligning-policy"
 NRI_PRICE = r"EXCLUSIVE_PRICE|docs/nri.md#limits|no exclusive CPUs"
 PRICES = {
     rf"\b(set|use|turn off|raise|admitted under)\b[^.;]*{POLICY}": STEPS,
+    r"\bset memoryManagerPolicy: Static": r"STATIC_MEMORY_AT_BOOT",
     r"policy works|reserve whole cores": STEPS,
     r"\b(add|give|let pods request)\b[^.;]*(\{MARKER\}|numaplace.io/numa)": MARKER_PRICE,
     r"(inject-marker|INJECT_LABEL\})=true": MARKER_PRICE,

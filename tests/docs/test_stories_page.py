@@ -16,7 +16,7 @@ from numaplace.cli.main import main
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document
 from numaplace.simulate.simulator.run import simulate
-from stories_page import KUBELET, PAGE, STORIES, yaml_block
+from stories_page import BOOT_RULE, KUBELET, PAGE, STORIES, yaml_block
 
 POLICIES = ("topologyManagerPolicy", "topologyManagerScope", "cpuManagerPolicy", "memoryManagerPolicy")
 VF = "intel.com/sriov_dpdk"
@@ -98,10 +98,13 @@ def test_nri_spreads_whole_pods_and_starts_a_larger_one() -> None:
     assert homes({"node": NODE, "placement": placement, "steps": steps}) == [[0], [1], [0, 1]]
 
 
-def checked(running: list[dict[str, Any]], *filters: str, **scenario: Any) -> list[list[int]]:
+def checked(
+    running: list[dict[str, Any]], *filters: str, change: Any = None, **scenario: Any
+) -> list[list[int]]:
     """Return the result of the page's check of sizes for these pods. ``filters`` are further ones of jq."""
     text = json.dumps({"node": NODE, "kubelet": {}, "placement": {}, "running": running} | scenario)
-    for arguments in (["-f", PAGE.parent / "examples/pod-sizes.jq"], *([one] for one in filters)):
+    given = ["--argjson", "change", json.dumps(change)] if change else []
+    for arguments in ([*given, "-f", PAGE.parent / "examples/pod-sizes.jq"], *([one] for one in filters)):
         text = subprocess.check_output(["jq", *arguments], input=text, text=True)
     return homes(json.loads(text))
 
@@ -139,6 +142,19 @@ def test_the_check_of_sizes_rejects_each_pod_that_is_larger_than_a_numa_node(kub
 def test_the_check_of_sizes_rejects_a_pod_that_fits_only_alone(kubelet: dict[str, Any]) -> None:
     replicas = [pod(f"replica-{n}", {"cpu": 9}, {"cpu": 9}) for n in range(3)]
     assert checked(replicas, kubelet=kubelet) == [[0], [1], []]
+
+
+@needs_jq
+@pytest.mark.parametrize(("scope", "expected"), [("pod", [0, 1]), ("container", [])])
+def test_the_check_of_a_change_keeps_the_nodes_other_settings(scope: str, expected: list[int]) -> None:
+    database = pod("database", {"cpu": 48, "memory": "80Gi"}, {"cpu": "100m"})
+    kubelet = KUBELET | {"topologyManagerPolicy": "none", "topologyManagerScope": scope}
+    assert checked([database], change={"topologyManagerPolicy": "restricted"}, kubelet=kubelet) == [expected]
+
+
+def test_each_boot_deletes_only_the_memory_managers_state() -> None:
+    """Without the CPU manager's state, pods would change their NUMA nodes. e2e/guest boots with the rule."""
+    assert BOOT_RULE.split() == ["r!", "/var/lib/kubelet/memory_manager_state"]
 
 
 @needs_jq

@@ -14,6 +14,7 @@ from numaplace.core.model.names import ResourceName
 from numaplace.core.model.vendors import plugin_at
 from numaplace.doctor.cluster_objects import Listing
 from numaplace.doctor.facts import Facts
+from numaplace.doctor.hint_sources import hint_sources
 
 EXAMPLE_POLICY = "numaplace-redirect-vendor-plugins"
 """The policy of docs/examples/redirect-vendor-plugins.yaml, which redirects the plugins on labelled nodes."""
@@ -42,7 +43,7 @@ def without_redirection(facts: Facts) -> str:
     """Return the last resort for a plugin that numaplace can neither attach to nor redirect."""
     pins = facts.config.nri.mode is NriMode.EXCLUSIVE
     price = ", at the price of nri.mode exclusive" if pins else ""
-    return f"to let the kubelet align these devices{price}, {aligning_remedy(facts.topology)}"
+    return f"to let the kubelet align these devices{price}, {aligning_remedy(hint_sources(facts))}"
 
 
 def change_for(plugin: KnownPlugin | None, facts: Facts) -> str:

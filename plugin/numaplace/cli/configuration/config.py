@@ -105,7 +105,7 @@ def hints(config: Config) -> Iterator[str]:
     if steers and policy and policy != PolicyName.NONE and (cause := obstacle(config, policy)):
         problem = f"the strategy cannot choose the NUMA node under policy {policy}"
         yield f"{problem}: {cause}; {advice(config, policy)}"
-    for finding in cpus_beside_devices(config, settings, topology=None) if settings else ():
+    for finding in cpus_beside_devices(config, settings, node=None) if settings else ():
         if finding.level is not Level.OK:
             yield f"{finding.summary}; {finding.advice}"
 

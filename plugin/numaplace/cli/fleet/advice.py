@@ -16,6 +16,7 @@ from numaplace.core.explain.room import Room, find_room
 from numaplace.core.model.mask import mask_of, width
 from numaplace.core.model.names import CPU, Amounts, PodKey, ResourceName
 from numaplace.core.model.text import listed
+from numaplace.core.prediction.merge_cost import HintSources
 from numaplace.core.prediction.request import is_compute
 from numaplace.core.state.claims import CPU_DRIVER
 from numaplace.core.state.misaligned import MAX_COMBINATIONS
@@ -57,7 +58,7 @@ def advise(state: State, view: NodeView, *, request: Amounts, but: Collection[Po
         counted = {name: n for name, n in request.items() if after.usage(name, room.mask).allocatable}
         may_stray = [name for name in devices if after.usage(name, elsewhere).free]
         if sum(counted.values()) > 1:  # A single device is aligned wherever it is.
-            remedy = aligning_remedy(view.topology)
+            remedy = aligning_remedy(HintSources.of(view), counted)
             doubts += _policy_doubts(state, counted, may_stray=may_stray, remedy=remedy)
             doubts += (
                 f"the vendor's plugin may choose {name} on another NUMA node; {remedy}"

@@ -21,7 +21,7 @@ because the command runs in a daemon's container, and shares the daemon's CPU an
 
 
 def cause_lines(cause: Cause) -> list[str]:
-    return [*why_rejected(cause), *map(with_installed_paths, would_help(cause))]
+    return [with_installed_paths(line) for line in (*why_rejected(cause), *would_help(cause))]
 
 
 def cause_document(cause: Cause) -> dict[str, Any]:

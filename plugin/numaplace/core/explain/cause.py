@@ -34,6 +34,13 @@ from numaplace.core.model.names import (
 )
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.model.podresources import PodUse, ids_by_resource
+from numaplace.core.prediction.merge_cost import (
+    MERGING_POLICIES,
+    QUICK_SECONDS,
+    HintSources,
+    merge_seconds,
+    merges_quickly,
+)
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import managed_part
 from numaplace.core.prediction.rejection import Rejection
@@ -148,6 +155,8 @@ class Cause:
     - ``policy`` is another Topology Manager policy for the node.
     - ``pod_scope`` is true if the Topology Manager scope ``pod`` would help.
 
+    ``policy_stalls`` is true if another policy would admit the pod, but could stall the kubelet.
+
     ``too_large`` is true if no eviction can help. A resource is in ``exceeded`` if all pods together request
     more of it than the node has. ``absent`` lists the exceeded resources that the node does not have at all.
     With ``nri``, the policies are values of numaplace's ``placement.policy``, and not the kubelet's.
@@ -163,6 +172,7 @@ class Cause:
     without_init: tuple[str, ...] = ()
     evict: Mapping[PodKey, Amounts] = field(default_factory=dict)
     policy: PolicyName | None = None
+    policy_stalls: bool = False
     pod_scope: bool = False
     too_large: bool = False
     exceeded: tuple[ResourceName, ...] = ()
@@ -212,10 +222,12 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
         return cause
     # If ``rejection.reuse`` is set, it already names the init containers that cause the rejection.
     without_init = () if rejection.reuse else search.without_init(state, rejection)
+    sources, whole = HintSources.of(known.view), amounts_of(pod, None)
     pod_scope = (
         len(pod.in_order) > 1
         and node.scope is Scope.CONTAINER
         and not (known.view.nri or cause.exceeded)
+        and (node.policy not in MERGING_POLICIES or merge_seconds(sources, whole) <= QUICK_SECONDS)
         and search.admits(state, pod, replace(node, scope=Scope.POD))
     )
     resized = search.resize(state, pod, rejection)
@@ -225,12 +237,14 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
         and not cause.exceeded
         and search.admits(state, pod, replace(node, policy=PolicyName.BEST_EFFORT))
     )
+    stalls = lenient and not known.view.nri and not merges_quickly(sources, whole)
     return replace(
         cause,
         resize=() if resized is None else tuple(_differences(pod, resized)),
         without_init=without_init,
         evict=held_by(search.snapshot, leaving or ()),
-        policy=PolicyName.BEST_EFFORT if lenient else None,
+        policy=PolicyName.BEST_EFFORT if lenient and not stalls else None,
+        policy_stalls=stalls,
         pod_scope=pod_scope,
         too_large=leaving is None,
     )

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from numaplace.core.explain.cause import Cause, MemoryTie
 from numaplace.core.model.mask import width
 from numaplace.core.model.names import CPU, MEMORY, PodKey
-from numaplace.core.model.prices import KUBELET_STEPS
+from numaplace.core.model.prices import KUBELET_STEPS, SLOW_ADMISSIONS
 from numaplace.core.model.quantity import quantity_text
 from numaplace.core.model.scope_advice import pod_scope_advice
 from numaplace.core.prediction.rejection import Rejection, clause, free_text, init_containers_text, numa_text
@@ -42,6 +42,8 @@ def why_rejected(cause: Cause, *, private: bool = False) -> Iterator[str]:
         yield f"The node has too little {' and '.join(summed)} for the sum of its pods' requests."
     if cause.absent:
         yield f"The node has no {' and no '.join(cause.absent)}."
+    if cause.policy_stalls and not private:
+        yield f"A policy that lets pods start split can stall this kubelet ({SLOW_ADMISSIONS})."
     yield from caveats(cause)
 
 

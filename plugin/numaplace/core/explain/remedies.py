@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from numaplace.core.model.names import MARKER
-from numaplace.core.model.prices import KUBELET_STEPS, MANY_NUMA_NODES
-from numaplace.core.model.topology import NumaTopology
+from collections.abc import Collection
+
+from numaplace.core.model.names import MARKER, ResourceName
+from numaplace.core.model.prices import KUBELET_STEPS, MANY_NUMA_NODES, SLOW_ADMISSIONS
+from numaplace.core.prediction.merge_cost import HintSources, merges_quickly
 from numaplace.core.topology_manager.options import DEFAULT_MAX_ALLOWABLE_NUMA_NODES
 
 CLAIM_REMEDY = (
@@ -19,17 +21,25 @@ NRI_FOR_CLAIMS = (
 """The remedy for DRA claims. No kubelet policy helps, because the Topology Manager does not see claims."""
 
 
-def aligning_remedy(topology: NumaTopology | None) -> str:
+def aligning_remedy(node: HintSources | None, wanted: Collection[ResourceName] = ()) -> str:
     """Return the remedy for a node whose kubelet or device plugins assign resources without aligning them.
 
-    It names ``best-effort``, because the stricter policies reject pods. It does not suggest numaplace's own
-    pinning (``nri.mode``), because that is disabled beside the kubelet's static managers.
-    ``topology`` is ``None`` if the machine is not known.
+    It names ``best-effort``, because the stricter policies reject pods, and because numaplace's own pinning
+    (``nri.mode``) is disabled beside the kubelet's static managers. Where that policy could stop or stall the
+    kubelet, it names the manual's other choices. ``node`` is ``None`` if the machine is not known. ``wanted``
+    are the resources of the pod that the advice is for.
     """
-    if topology is not None and len(topology.nodes) > DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
+    if node is None:
+        return "run doctor on the node, which checks whether an aligning policy suits that machine"
+    if node.numa_nodes > DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
         return (
             f"see {MANY_NUMA_NODES}, because an aligning policy can stop a kubelet with "
-            f"{len(topology.nodes)} NUMA nodes"
+            f"{node.numa_nodes} NUMA nodes"
+        )
+    if not merges_quickly(node, wanted):
+        return (
+            f"see {SLOW_ADMISSIONS} for NRI and single-numa-node, because the other aligning policies can "
+            f"stall the kubelet with these resources on {node.numa_nodes} NUMA nodes"
         )
     return (
         "drain the node and set topologyManagerPolicy: best-effort; pods then follow the goal only with "

@@ -34,6 +34,7 @@ from numaplace.core.model.names import (
 from numaplace.core.model.podresources import ContainerUse, MemoryBlock, PodUse
 from numaplace.core.prediction.forecast import Budget, Forecast
 from numaplace.core.prediction.harm import Prediction, harm
+from numaplace.core.prediction.merge_cost import HintSources
 from numaplace.core.prediction.model import KubeletModel, model_of
 from numaplace.core.prediction.pod_request import managed_part
 from numaplace.core.prediction.predict import predict
@@ -171,9 +172,8 @@ def _unaligned_room(node: NodeView, model: KubeletModel, *, wanted: Request, but
     judge = _Judge(model, wanted, node.located)
     if_aligning = _room(node, judge, now, but=but)
     policy_helps = if_aligning.mask and any(map(is_compute, wanted.total))
-    unaligned = (
-        f"its policy (none) takes CPUs or memory from other NUMA nodes; {aligning_remedy(now.topology)}"
-    )
+    remedy = aligning_remedy(HintSources.of(node), wanted.total)
+    unaligned = f"its policy (none) takes CPUs or memory from other NUMA nodes; {remedy}"
     alternative = f"there is room now, but {unaligned}" if policy_helps and not if_aligning.leaving else ""
     for leaving in filter(
         None, (*evictions(now, judge.total, spread=False)[:MAX_TRIES], if_aligning.leaving)

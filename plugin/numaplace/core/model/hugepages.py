@@ -11,24 +11,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from numaplace.core.model.mask import MAX_ENUMERATED_NODES
 from numaplace.core.model.names import HUGEPAGES_PREFIX, Amounts, ResourceName
-from numaplace.core.model.prices import KUBELET_STEPS
+from numaplace.core.model.prices import KUBELET_STEPS, STATIC_MEMORY_AT_BOOT
 from numaplace.core.model.text import numbers
 from numaplace.core.model.topology import NumaTopology
 
 
 @dataclass(frozen=True, slots=True)
 class MissingHugepages:
-    """The NUMA nodes ``lacking`` have no pages of the size ``resource``, unlike those in ``having``.
-
-    ``numa_nodes`` counts all NUMA nodes of the machine. With too many, the kubelet's memory manager hangs.
-    """
+    """The NUMA nodes ``lacking`` have no pages of the size ``resource``, unlike those in ``having``."""
 
     resource: ResourceName
     lacking: tuple[int, ...]
     having: tuple[int, ...]
-    numa_nodes: int
 
     @property
     def summary(self) -> str:
@@ -41,21 +36,23 @@ class MissingHugepages:
     def detail(self) -> str:
         return f"such pages are only on NUMA {numbers(self.having)}, and memory is not pinned"
 
-    def advice(self, *, kubelet_aligns: bool, nri_exclusive: bool) -> str:
+    def advice(self, *, kubelet_can_pin: bool, nri_exclusive: bool) -> str:
         """Return the remedies.
 
         Pinning the memory helps only if CPUs and devices are then aligned with that memory. So it is
-        suggested only if the kubelet aligns them, or if numaplace does so in ``nri.mode: exclusive``.
+        suggested only if numaplace aligns them in ``nri.mode: exclusive``, or with ``kubelet_can_pin``
+        (``core.prediction.merge_cost.can_pin_memory``).
         """
         add = (
             f"drain the node, allocate {self.resource} on NUMA {numbers(self.lacking)} too, and restart the "
             f"kubelet ({KUBELET_STEPS})"
         )
-        if kubelet_aligns and self.numa_nodes <= MAX_ENUMERATED_NODES:
+        if kubelet_can_pin:
             return (
                 f"{add}. Or, for Guaranteed pods, drain the node, set memoryManagerPolicy: Static with "
                 "reservedMemory, and delete the kubelet's memory_manager_state; such pods can then be "
-                f"rejected although another NUMA node has free memory ({KUBELET_STEPS})"
+                f"rejected although another NUMA node has free memory ({KUBELET_STEPS}). The kubelet may "
+                f"then not start after a reboot, unless each boot deletes that file ({STATIC_MEMORY_AT_BOOT})"
             )
         return f"for Guaranteed pods, set nri.memory: prefer. Or {add}" if nri_exclusive else add
 
@@ -74,4 +71,4 @@ def missing_hugepages(topology: NumaTopology, memory: Mapping[int, Amounts]) -> 
         having = tuple(node for node in nodes if memory[node].get(size))
         if 0 < len(having) < len(nodes):
             lacking = tuple(node for node in nodes if node not in having)
-            yield MissingHugepages(size, lacking, having, len(topology.nodes))
+            yield MissingHugepages(size, lacking, having)

@@ -9,6 +9,10 @@ KUBELET_STEPS = "docs/kubelet.md"
 
 MANY_NUMA_NODES = "docs/kubelet.md#more-than-8-numa-nodes"
 
+SLOW_ADMISSIONS = "docs/kubelet.md#slow-admissions"
+
+STATIC_MEMORY_AT_BOOT = "docs/kubelet.md#reboots-with-pinned-memory"
+
 MARKER_PRICE = (
     "Pods with the marker run only on nodes with numaplace, need its daemon to start, and are rejected after "
     "a reboot without a drain"

@@ -11,10 +11,11 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
 from numaplace.core.model.device import Device
-from numaplace.core.model.mask import mask_of, nodes_of, width
+from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.names import MARKER, DeviceId, Ids, ResourceName
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.prediction.merge_cost import hint_count
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import Withheld
 from numaplace.core.topology_manager.hint import Hint
@@ -65,10 +66,8 @@ def marker_nodes(withheld: int, topology: NumaTopology) -> tuple[int, ...]:
 def affordable_marker(node: KubeletModel, hints: ProvidersHints, withheld: int, *, wanted: int) -> int:
     """Return the NUMA nodes to withhold from the marker, so that its hints do not stall the kubelet.
 
-    Unless its policy is ``single-numa-node``, the kubelet visits every combination of all resources' hints
-    (``HintMerger.Merge``). The marker has a hint for each subset of its NUMA nodes. Before Kubernetes 1.36,
-    the marker has more hints: every set of the machine's NUMA nodes gives a hint, if the set includes at
-    least one NUMA node of the marker.
+    The marker's hints multiply the kubelet's work (``core.prediction.merge_cost``). The fewer NUMA nodes the
+    marker has, the fewer hints it gets.
 
     ``wanted`` has the NUMA nodes to which the pod is steered. The result is ``withheld`` if that leaves few
     enough hints. Otherwise all NUMA nodes except ``wanted`` are withheld. That is the last resort: if the
@@ -86,9 +85,10 @@ def is_marker_affordable(node: KubeletModel, withheld: int, *, other_resources: 
     """Return whether the marker adds few enough hints beside this number of other resources with hints."""
     if node.policy is PolicyName.SINGLE_NUMA_NODE:
         return True
-    sets = 1 << len(node.topology.nodes)
-    own = (sets >> width(withheld)) - 1 if node.minor >= 36 else sets - (1 << width(withheld))
-    return bool((sets - 1) ** other_resources * (own - 1) <= SPARE_COMBINATIONS)
+    markers = [0 if withheld >> one & 1 else 1 for one in node.topology.nodes]
+    own = hint_count(MARKER, markers, amount=1, minor=node.minor)
+    most = (1 << len(markers)) - 1
+    return bool(most**other_resources * (own - 1) <= SPARE_COMBINATIONS)
 
 
 def with_marker(hints: ProvidersHints, withheld: Withheld, topology: NumaTopology) -> ProvidersHints:

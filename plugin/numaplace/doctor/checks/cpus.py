@@ -13,7 +13,7 @@ from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.config.schema import ClusterMode, Config
 from numaplace.core.explain.remedies import aligning_remedy
 from numaplace.core.model.names import CPU, Strategy
-from numaplace.core.model.topology import NumaTopology
+from numaplace.core.prediction.merge_cost import HintSources
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.findings import Finding
 
@@ -21,17 +21,17 @@ STATIC = "static"
 
 
 def cpus_beside_devices(
-    config: Config, settings: KubeletSettings, *, topology: NumaTopology | None
+    config: Config, settings: KubeletSettings, *, node: HintSources | None
 ) -> Iterator[Finding]:
     """Yield findings if the static CPU manager assigns CPUs without regard to numaplace's devices."""
     if settings.policy != PolicyName.NONE or settings.cpu_policy != STATIC or not config.serves:
         return
-    yield _alignment_finding(config, topology)
+    yield _alignment_finding(config, node)
     if Strategy.LEAST_ALLOCATED in config.strategies:
-        yield from _uneven(config, topology)
+        yield from _uneven(config, node)
 
 
-def _alignment_finding(config: Config, topology: NumaTopology | None) -> Finding:
+def _alignment_finding(config: Config, node: HintSources | None) -> Finding:
     seen = (
         "cpuManagerPolicy static under topologyManagerPolicy none: the kubelet chooses CPUs without regard "
         "to devices"
@@ -52,11 +52,11 @@ def _alignment_finding(config: Config, topology: NumaTopology | None) -> Finding
         "cpus-not-aligned",
         summary,
         f"{seen}; {missing}",
-        f"followCPUs with the API server puts devices where the CPUs will be; or {aligning_remedy(topology)}",
+        f"followCPUs with the API server puts devices where the CPUs will be; or {aligning_remedy(node)}",
     )
 
 
-def _uneven(config: Config, topology: NumaTopology | None) -> Iterator[Finding]:
+def _uneven(config: Config, node: HintSources | None) -> Iterator[Finding]:
     follows = config.follow_cpus and config.cluster.enabled is not ClusterMode.OFF
     counted = config.weights.of(CPU) > 0
     if not (follows or counted):
@@ -70,5 +70,5 @@ def _uneven(config: Config, topology: NumaTopology | None) -> Iterator[Finding]:
         f"lowest NUMA nodes first, and {' and '.join(causes)}",
         "cpuManagerPolicy static under topologyManagerPolicy none",
         f"if far CPUs are acceptable, set {' and '.join(settings)}; see docs/strategies.md. For both an even "
-        f"spread and near CPUs, {aligning_remedy(topology)}",
+        f"spread and near CPUs, {aligning_remedy(node)}",
     )

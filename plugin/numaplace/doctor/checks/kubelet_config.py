@@ -19,6 +19,7 @@ from numaplace.doctor.checks.kubelet_state import state_files
 from numaplace.doctor.checks.kubelet_strategy import kubelet_strategy
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
+from numaplace.doctor.hint_sources import hint_sources
 from numaplace.util.errors import visible
 
 _NEEDED_GATES = ("KubeletPodResources", "KubeletPodResourcesGetAllocatable")
@@ -68,7 +69,7 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
     yield from state_files(facts, machine, accepted=accepted)
     yield from kubelet_strategy(facts, settings)
     if len(facts.topology.nodes_with_cpus) > 1:
-        yield from cpus_beside_devices(facts.config, settings, topology=facts.topology)
+        yield from cpus_beside_devices(facts.config, settings, node=hint_sources(facts))
 
 
 def _version(facts: Facts) -> Iterator[Finding]:

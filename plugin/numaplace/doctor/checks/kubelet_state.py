@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.config.start_up import HostMachine, state_problems
 from numaplace.adapters.kubelet.config.state_files import CPU_FILE, MEMORY_FILE
+from numaplace.core.model.prices import STATIC_MEMORY_AT_BOOT
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level
 
@@ -40,12 +41,15 @@ def state_files(facts: Facts, machine: HostMachine, *, accepted: bool) -> Iterat
             continue
         runs = facts.kubelet_socket.listening
         path = files.directory / name
+        advice = f"drain the node, stop the kubelet, delete {path}, and start the kubelet"
+        if name == MEMORY_FILE and kubelet.settings and kubelet.settings.memory_policy == "Static":
+            advice += f". Any reboot can cause this, unless it deletes that file ({STATIC_MEMORY_AT_BOOT})"
         yield Finding(
             Level.WARNING if runs else Level.PROBLEM,
             "state-file-conflict",
             f"the kubelet {'will not start again' if runs else 'does not start'} with {name}: {problem}",
             f"{path}, compared with this machine and {', '.join(kubelet.sources)}",
-            f"drain the node, stop the kubelet, delete {path}, and start the kubelet",
+            advice,
         )
     if problems and not any(problems.values()):
         yield Finding.ok(

@@ -11,10 +11,11 @@ from numaplace.core.model.hugepages import missing_hugepages
 from numaplace.core.model.located import locate, packable_gpus
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.model.text import counted, listed, numbers
-from numaplace.core.topology_manager.options import PolicyName
+from numaplace.core.prediction.merge_cost import can_pin_memory
 from numaplace.doctor.checks.numa_limits import too_many_numa_nodes
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
+from numaplace.doctor.hint_sources import hint_sources
 from numaplace.doctor.vendors import how_to_exclude
 
 
@@ -141,10 +142,10 @@ def _unpublished(facts: Facts) -> Iterator[Finding]:
 def _hugepages(facts: Facts) -> Iterator[Finding]:
     if facts.config.strategies <= {Strategy.NONE} or _is_memory_pinned(facts):
         return
-    aligns = facts.policy not in ("", PolicyName.NONE)
     exclusive = facts.config.nri.mode is NriMode.EXCLUSIVE
     for missing in missing_hugepages(facts.topology, facts.memory):
-        advice = missing.advice(kubelet_aligns=aligns, nri_exclusive=exclusive)
+        pinned = hint_sources(facts).with_pinned_memory(facts.topology, facts.memory)
+        advice = missing.advice(kubelet_can_pin=can_pin_memory(pinned, facts.policy), nri_exclusive=exclusive)
         yield Finding.warning("hugepages-missing", missing.summary, missing.detail, advice)
 
 

@@ -8,15 +8,19 @@ from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.config.schema import NriMode
 from numaplace.core.model.mask import MAX_ENUMERATED_NODES
-from numaplace.core.model.prices import KUBELET_STEPS, MANY_NUMA_NODES
+from numaplace.core.model.prices import KUBELET_STEPS, MANY_NUMA_NODES, SLOW_ADMISSIONS
 from numaplace.core.pinning.allocator import MOST_NUMA_NODES
+from numaplace.core.prediction.merge_cost import (
+    FEWER_DEVICE_HINTS_FROM_MINOR,
+    MERGING_POLICIES,
+    merges_quickly,
+)
 from numaplace.core.topology_manager.options import MAX_ALLOWABLE_NUMA_NODES, PolicyName, parse_options
+from numaplace.doctor.checks.slow_admissions import slow_admissions
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
+from numaplace.doctor.hint_sources import hint_sources
 from numaplace.util.errors import InputError
-
-_FEWER_DEVICE_HINTS_FROM_MINOR = 36
-"""From this version, ``generateDeviceTopologyHints`` skips the NUMA nodes that lack the resource."""
 
 POLICY_NONE = (
     f"drain the node and set topologyManagerPolicy: none; NRI can then place the CPUs ({MANY_NUMA_NODES})"
@@ -34,6 +38,7 @@ def too_many_numa_nodes(facts: Facts) -> Iterator[Finding]:
         )
     settings, found = facts.kubelet.settings, len(facts.topology.nodes)
     if settings is None:
+        yield from slow_admissions(facts)
         return
     if settings.memory_policy == "Static" and found > MAX_ENUMERATED_NODES:
         yield Finding.warning(
@@ -56,6 +61,8 @@ def _under_aligning_policy(facts: Facts, settings: KubeletSettings) -> Iterator[
         return  # Reported by the check kubelet-config.
     found, hang = len(facts.topology.nodes), _cause_of_hang(facts, settings)
     if found > limit:
+        if not hang and settings.policy in MERGING_POLICIES and not merges_quickly(hint_sources(facts)):
+            hang = f"it tries too many combinations of NUMA nodes for a pod ({SLOW_ADMISSIONS})"
         higher_limit = (
             f"With a higher limit, the kubelet can hang: {hang}"
             if hang
@@ -79,6 +86,8 @@ def _under_aligning_policy(facts: Facts, settings: KubeletSettings) -> Iterator[
             POLICY_NONE,
             sets_kubelet=True,
         )
+    else:
+        yield from slow_admissions(facts)
 
 
 def _cause_of_hang(facts: Facts, settings: KubeletSettings) -> str:
@@ -89,9 +98,9 @@ def _cause_of_hang(facts: Facts, settings: KubeletSettings) -> str:
     found, with_cpus = len(facts.topology.nodes), len(facts.topology.nodes_with_cpus)
     if settings.cpu_policy == "static" and with_cpus > MAX_ENUMERATED_NODES:
         return f"it enumerates all 2^{with_cpus} sets of NUMA nodes for each request of exclusive CPUs"
-    if found > MAX_ENUMERATED_NODES and minor_number(facts.kubelet_version) < _FEWER_DEVICE_HINTS_FROM_MINOR:
+    if found > MAX_ENUMERATED_NODES and minor_number(facts.kubelet_version) < FEWER_DEVICE_HINTS_FROM_MINOR:
         return (
-            f"before 1.{_FEWER_DEVICE_HINTS_FROM_MINOR}, it enumerates all 2^{found} sets of NUMA nodes for "
+            f"before 1.{FEWER_DEVICE_HINTS_FROM_MINOR}, it enumerates all 2^{found} sets of NUMA nodes for "
             "each device request, unless its distribution has backported the fix of "
             "kubernetes/kubernetes#135541"
         )

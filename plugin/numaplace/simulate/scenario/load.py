@@ -11,8 +11,11 @@ from numaplace.config.yamlfile.document import Node, Section, items_at, kind_nam
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import Kind
 from numaplace.core.model.hugepages import missing_hugepages
+from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.topology_manager.options import V1_38, PolicyName
+from numaplace.core.prediction.merge_cost import HintSources, can_pin_memory
+from numaplace.core.state.view import NodeView
+from numaplace.core.topology_manager.options import V1_38
 from numaplace.core.topology_manager.pod_overrides import for_pod
 from numaplace.simulate.scenario.kubelet import has_configuration, pod_level_gate, read_kubelet
 from numaplace.simulate.scenario.manifests import objects_of, unlisted
@@ -130,8 +133,16 @@ def _hugepage_notes(scenario: Scenario) -> Iterator[str]:
     if is_pinned or scenario.enforcement is Enforcement.OFF or not scenario.has_strategy:
         return
     topology = NumaTopology(machine.ids, {node.id: node.cpus for node in machine.numa_nodes})
-    for missing in missing_hugepages(topology, {node.id: node.sizes for node in machine.numa_nodes}):
-        advice = missing.advice(kubelet_aligns=kubelet.policy is not PolicyName.NONE, nri_exclusive=exclusive)
+    memory = {node.id: node.sizes for node in machine.numa_nodes}
+    for missing in missing_hugepages(topology, memory):
+        devices = {name: {one.id: one for one in some} for name, some in machine.devices.items()}
+        view = replace(NodeView.of(topology, Allocatable(), devices=devices), kubelet_minor=kubelet.minor)
+        pinned = HintSources.of(view).with_pinned_memory(topology, memory)
+        if kubelet.cpu_policy == "static":
+            pinned = pinned.with_exclusive_cpus(topology)
+        advice = missing.advice(
+            kubelet_can_pin=can_pin_memory(pinned, kubelet.policy), nri_exclusive=exclusive
+        )
         yield f"{missing.summary} ({missing.detail}); {advice}"
 
 

@@ -162,6 +162,8 @@ def explain(scenario: Scenario, pod: str | None = None) -> Explanation:
         policy, scope = scenario.placement.policy, scenario.placement.scope
         options = plugin
         view = view.under_nri(unbound_memory=scenario.placement.unbound_memory)
+    else:
+        view = replace(view, kubelet_minor=settings.minor)
     view = replace(view, policy=AlignmentPolicy(policy, scope))
     model = model_of(view, options)
     if simulator.managers.allocator is None:
