@@ -28,6 +28,7 @@ from cluster.gated import MARKER, NUMA_NODES, PODS, POLICY, GatedCluster, Worker
 from cluster.mutating_webhook import LATE_PATCH, PATCH, mutating_webhook
 from harness.hardware import NVIDIA, VF
 from harness.pods import Pod
+from opt_out_values import OPT_OUT_VALUES
 
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -212,6 +213,21 @@ def test_policy_webhook_and_command_agree(gated_session: GatedCluster, goal: str
         printed = printed_affinity(pod, goal)
         added = printed and ("pack" if "leftover.pack" in str(printed) else "avoid")
         assert (found["affinity"], found["labels"].get(ADDED)) == (printed, added), pod
+
+
+def test_the_policy_knows_each_value_that_opts_out(gated_session: GatedCluster) -> None:
+    cluster = gated_session
+    _need_mutating_policies(cluster)
+    marking = labelled_namespace(cluster, INJECT)
+
+    def is_marked(value: str) -> bool:
+        pod = _gpu_pod()
+        pod["metadata"]["labels"] = dict.fromkeys(INJECT, value)
+        return MARKER in cluster.api.create(marking, pod)["spec"]["containers"][0]["resources"]["limits"]
+
+    with policies(cluster, "spread"):
+        cluster.wait(lambda: is_marked("true"), "the marker")
+        assert {value: not is_marked(value) for value in OPT_OUT_VALUES} == OPT_OUT_VALUES
 
 
 def _mutable_parts(pod: dict) -> dict:

@@ -14,6 +14,7 @@ from cluster.gated import MARKER, NAMESPACE, PODS
 from cluster.helm import Helm
 from harness.hardware import NVIDIA
 from numaplace.gate.certificates import self_signed
+from opt_out_values import OPT_OUT_VALUES
 
 GROUP = "/apis/admissionregistration.k8s.io/v1"
 MUTATING = f"{GROUP}/mutatingwebhookconfigurations"
@@ -101,12 +102,17 @@ def test_pods_get_the_commands_affinity_and_only_they_cause_a_call(packing):
     assert spec["affinity"] == printed_affinity(marked, "pack")
 
 
-@pytest.mark.parametrize(("value", "is_marked"), [("false", False), ("true", True)])
-def test_a_pod_s_label_declines_the_marker_but_not_the_affinity(packing, value, is_marked):
-    labelled = pod(PINNED | {NVIDIA: 2}, PINNED, metadata={"labels": {"numaplace.io/inject-marker": value}})
-    spec = packing.api.create(labelled_namespace(packing, INJECT), labelled)["spec"]
-    assert [MARKER in one["resources"]["limits"] for one in spec["containers"]] == [is_marked] * 2
-    assert "affinity" in spec
+def test_a_pod_s_label_declines_the_marker_but_not_the_affinity(packing):
+    marking = labelled_namespace(packing, INJECT)
+    for value, declines in OPT_OUT_VALUES.items():
+        labelled = pod(PINNED | {NVIDIA: 2}, PINNED, metadata={"labels": dict.fromkeys(INJECT, value)})
+        before = webhook_calls(packing)
+        spec = packing.api.create(marking, labelled)["spec"]
+        marked = [MARKER in one["resources"]["limits"] for one in spec["containers"]]
+        assert marked == [not declines] * 2, value
+        assert "affinity" in spec
+        # The gate has the same rule, so only the calls show that the match condition has it.
+        assert webhook_calls(packing) - before == (1 if declines else 2), value
 
 
 def test_upgrades_rollbacks_and_a_gate_that_fails(packing, helm):

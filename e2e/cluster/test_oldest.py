@@ -14,6 +14,7 @@ from cluster.helm import CHART, Helm
 from harness.pods import Container, Pod
 from harness.waiters import until
 from numaplace.core.model.names import MARKER
+from opt_out_values import OPT_OUT_VALUES
 
 GROUP = "/apis/admissionregistration.k8s.io"
 BETA = {
@@ -83,7 +84,8 @@ def test_kubernetes_1_34_compiles_and_applies_every_mutating_policy():
         pod = Pod("p", apps, (Container("init", GPU), Container("sidecar", GPU, sidecar=True)))
         assert until(lambda: marked(pod), "the policy to be in force") == {"gpu", "sidecar"}
         assert marked(pod, nodeSelector={"kubernetes.io/os": "windows"}) == set()
-        assert marked(pod, labels={"numaplace.io/inject-marker": "false"}) == set()
+        for value, declines in OPT_OUT_VALUES.items():
+            assert bool(marked(pod, labels={"numaplace.io/inject-marker": value})) is not declines, value
 
         def affinity(manifest):
             return api.create("/api/v1/namespaces/np/pods?dryRun=All", manifest)["spec"].get("affinity")

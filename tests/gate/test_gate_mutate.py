@@ -14,6 +14,7 @@ from numaplace.core.scheduling.choice import ADDED_LABEL, CHOICE_LABEL
 from numaplace.core.scheduling.keys import WITHOUT_HARDWARE
 from numaplace.gate.mutate import mutations
 from numaplace.gate.new_pod import read_new_pod
+from opt_out_values import OPT_OUT_VALUES
 
 PACK, GPU, PINNED = "/affinity/pack/default", {"nvidia.com/gpu": 1}, {"cpu": 2, "memory": "1Gi"}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -129,7 +130,13 @@ def test_a_second_call_withdraws_the_terms_for_another_webhooks_preference():
             ["1", None, "1"],
         ),
         (pod_of(PINNED, {}), [None, None]),
-        (pod_of(GPU, metadata={"labels": {"numaplace.io/inject-marker": "false"}}), [None]),
+        *(
+            (
+                pod_of(GPU, metadata={"labels": {"numaplace.io/inject-marker": value}}),
+                [None if declines else "1"],
+            )
+            for value, declines in OPT_OUT_VALUES.items()
+        ),
     ],
 )
 def test_the_containers_that_get_the_marker(pod, markers):

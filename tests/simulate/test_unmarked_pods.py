@@ -10,9 +10,11 @@ from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.core.model.names import MARKER
 from numaplace.simulate.scenario.manifests import parse_manifests
+from opt_out_values import OPT_OUT_VALUES
 from telco_scenarios import ALIGNING, STATIC_MEMORY, VF, scenario
 
 LABEL = "numaplace.io/inject-marker"
+ONLY_AS_LABEL = "it opts out only in metadata.labels of the pod"
 CPUS, FRACTION = {"cpu": 4, "memory": "4Gi"}, {"cpu": "3500m", "memory": "4Gi"}
 SPREAD, UNSTEERED = [[0], [1]], [[0], [0]]
 
@@ -147,6 +149,37 @@ def test_a_manifest_for_live_nodes_names_the_label():
 
 def test_the_pod_s_label_leaves_a_marker_in_its_own_limits(run):
     assert homes(run(*workloads(CPUS | {MARKER: 1}, labels={LABEL: "false"}))) == SPREAD
+
+
+@pytest.mark.parametrize(("value", "declines"), OPT_OUT_VALUES.items())
+def test_the_values_that_opt_a_pod_out(run, value, declines):
+    found = run(namespace(), *workloads(CPUS, labels={LABEL: value}))
+    assert (homes(found), found["notes"]) == (UNSTEERED if declines else SPREAD, [])
+
+
+@pytest.mark.parametrize("section", ["labels", "annotations"])
+@pytest.mark.parametrize("place", ["object", "jobTemplate", "template"])
+def test_a_misplaced_opt_out_gets_a_note(run, place, section):
+    pod = {"containers": [{"name": "main", "resources": {"limits": CPUS}}]}
+    metadata = {"object": {"name": "a"}, "jobTemplate": {}, "template": {}}
+    metadata[place][section] = {LABEL: "False"}
+    job = {
+        "metadata": metadata["jobTemplate"],
+        "spec": {"template": {"metadata": metadata["template"], "spec": pod}},
+    }
+    cron_job = {"kind": "CronJob", "metadata": metadata["object"], "spec": {"jobTemplate": job}}
+    notes = [note.partition(": ")[2] for note in run(namespace(), cron_job)["notes"]]
+    note = f"CronJob a: ignoring the {section[:-1]} {LABEL}: {ONLY_AS_LABEL} template"
+    assert notes == ([] if (place, section) == ("template", "labels") else [note])
+    # Helm charts often give the same labels to the object and its template.
+    metadata["template"]["labels"] = {LABEL: "false"}
+    assert run(namespace(), cron_job)["notes"] == []
+
+
+def test_the_short_form_has_the_note_for_an_annotation(run):
+    pod = {"name": "a", "annotations": {LABEL: "false"}, "containers": [{"name": "main", **CPUS}]}
+    (note,) = run(namespace(), steps=[{"create": pod}])["notes"]
+    assert note.endswith(f"pod a: ignoring the annotation {LABEL}: {ONLY_AS_LABEL}")
 
 
 @pytest.mark.parametrize(("value", "expected"), [("false", UNSTEERED), ("true", SPREAD)])

@@ -64,7 +64,8 @@ c.resources.limits.exists(name, c.resources.limits[name] != "0" && (
   expression: >-
     {{- include "numaplace.cel.isScheduled" . | nindent 4 }}
 - name: pod-has-not-opted-out
-  expression: object.metadata.?labels[?"numaplace.io/inject-marker"].orValue("") != "false"
+  expression: >-
+    !(object.metadata.?labels[?"numaplace.io/inject-marker"].orValue("").lowerAscii() in ["false", "no", "off", "0", "disabled"])
 - name: pod-is-for-linux
   expression: >-
     object.spec.?os.?name.orValue("") != "windows" &&

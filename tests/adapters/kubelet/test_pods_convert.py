@@ -10,6 +10,7 @@ from numaplace.adapters.kubelet.calls import TOO_LARGE
 from numaplace.adapters.kubelet.podsapi.convert import PodsDecoder
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid, QosClass
 from numaplace.util.errors import PeerError
+from opt_out_values import OPT_OUT_VALUES
 from pods_side import marshalled, reply, resources
 
 some_pods = st.lists(st.sampled_from([marshalled(name, {"x/y": "1"}) for name in "abcdef"]), max_size=5)
@@ -160,9 +161,9 @@ def test_a_pending_resize_counts_as_the_kubelet_has_allocated() -> None:
     assert (pod.containers, pod.pod_requests) == ((Container("main", amounts, amounts),), {"cpu": 4000})
 
 
-@pytest.mark.parametrize("value", ["false", "true"])
-def test_the_label_that_declines_the_marker_is_read(value):
+@pytest.mark.parametrize(("value", "declines"), OPT_OUT_VALUES.items())
+def test_the_label_that_declines_the_marker_is_read(value, declines):
     message = pb.Pod.FromString(marshalled("a"))
     message.metadata.labels["numaplace.io/inject-marker"] = value
     (pod,) = PodsDecoder().decode(reply(message.SerializeToString()))
-    assert pod.declines_marker is (value == "false")
+    assert pod.declines_marker is declines

@@ -16,6 +16,15 @@ INJECT_LABEL = "numaplace.io/inject-marker"
 DECLINED = "false"
 OPT_OUT = f"{INJECT_LABEL}={DECLINED}"
 """A pod with this label gets no marker from its namespace. A marker in the pod's own limits stays."""
+DECLINING_VALUES = (DECLINED, "no", "off", "0", "disabled")
+
+
+def is_declining(value: str | None) -> bool:
+    """Return whether this value of a pod's ``INJECT_LABEL`` opts the pod out.
+
+    The letter case does not count, because templates in Python and Ansible write ``False``.
+    """
+    return (value or "").lower() in DECLINING_VALUES
 
 
 def needs_marker(pod: Pod, container: Container, *, ignored: tuple[str, ...]) -> bool:

@@ -38,6 +38,7 @@ from numaplace.simulate.scenario.not_applied import (
     changes_on_creation,
     claim_notes,
     ignored_label_notes,
+    misplaced_opt_out_notes,
 )
 from numaplace.simulate.scenario.pods import NAME, declines_marker, read_annotations, read_spec
 from numaplace.simulate.scenario.records import DEFAULT_NAMESPACE
@@ -387,6 +388,7 @@ def _read_template(
     pod = read_spec(spec, key, annotations=annotations, stored=stored, status=status)
     if not (stored and kind == "Pod") and (changes := "; ".join(changes_on_creation(template.keys.section))):
         notes.append(f"{keys.where}: {kind} {key[1]}: {changes}; {FOR_PODS}")
+    notes += misplaced_opt_out_notes(keys.section, template.keys.section, subject=f"{kind} {key[1]}")
     required = at(spec.section, "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     selects = at(spec.section, "nodeSelector") or required
     node = text_at(spec.section, "nodeName")

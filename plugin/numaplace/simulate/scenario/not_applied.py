@@ -12,10 +12,11 @@ from numaplace.adapters.kubelet.config.within import CONFIGZ
 from numaplace.config.yamlfile.document import Node, Section, at, is_null, text_at
 from numaplace.config.yamlfile.kubernetes_fields import names
 from numaplace.config.yamlfile.readers import did_you_mean
-from numaplace.core.model.marker import INJECT_LABEL
+from numaplace.core.model.marker import INJECT_LABEL, is_declining
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.text import listed
+from numaplace.simulate.scenario.pods import declines_marker
 from numaplace.simulate.scenario.records import Machine
 
 MOST_NAMED = 5
@@ -31,6 +32,8 @@ WITHOUT_EFFECT = names("""
 
 _NETWORKS = ("k8s.v1.cni.cncf.io/networks", "v1.multus-cni.io/default-network")
 _OFF = ("false", "disabled")
+_METADATA_PATHS = ((), ("metadata",), ("spec", "jobTemplate", "metadata"))
+"""The mappings that have an object's labels and annotations. A pod in the short form has them at its top."""
 
 
 def advice_for(kind: str, name: str, *, default: str = "") -> str:
@@ -64,6 +67,24 @@ def ignored_label_notes(labelled: Mapping[str, str], why: str) -> Iterator[str]:
     """Yield a note for each Namespace that would add the marker. ``labelled`` is as in ``Manifests``."""
     for name, where in labelled.items():
         yield f"{where}: ignoring the label {INJECT_LABEL} of Namespace {name}: {why}"
+
+
+def misplaced_opt_out_notes(owner: Node, template: Node, *, subject: str) -> Iterator[str]:
+    """Yield a note if the opt-out stands only where a cluster ignores it. A pod is its own template."""
+    if declines_marker(template):
+        return
+    places = (
+        (*path, section, INJECT_LABEL) for path in _METADATA_PATHS for section in ("labels", "annotations")
+    )
+    for place in places:
+        for node in (template, owner):
+            if is_declining(text_at(node, *place)) and (found := at(node, *place)):
+                whose = "the pod" if owner is template else "the pod template"
+                yield (
+                    f"{found.where}: {subject}: ignoring the {place[-2].removesuffix('s')} {INJECT_LABEL}: "
+                    f"it opts out only in metadata.labels of {whose}"
+                )
+                return
 
 
 def claim_notes(pods: Iterable[Pod]) -> Iterator[str]:

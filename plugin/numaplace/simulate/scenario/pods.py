@@ -13,7 +13,7 @@ from numaplace.config.yamlfile.document import Node, Section, at, items_at, text
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import TEXT, choice, matching
 from numaplace.config.yamlfile.kubernetes_fields import CONTAINER, POD_SPEC
-from numaplace.core.model.marker import DECLINED, INJECT_LABEL
+from numaplace.core.model.marker import INJECT_LABEL, is_declining
 from numaplace.core.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, Amounts, PodKey, ResourceName
 from numaplace.core.model.pod import (
     PREFIX,
@@ -56,7 +56,7 @@ def read_short_pod(keys: Keys) -> Pod:
 
 def declines_marker(pod: Node) -> bool:
     """Return whether a pod or its template has the label that opts it out of the marker."""
-    return text_at(pod, "metadata", "labels", INJECT_LABEL) == DECLINED
+    return is_declining(text_at(pod, "metadata", "labels", INJECT_LABEL))
 
 
 def read_spec(

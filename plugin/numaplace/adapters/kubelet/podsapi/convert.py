@@ -15,7 +15,7 @@ from google.protobuf.message import DecodeError
 from numaplace.adapters.kubelet.api import pods_pb2 as pb
 from numaplace.adapters.kubelet.calls import MAX_PODS, parsed, too_large
 from numaplace.adapters.kubelet.entries import has_too_many_fields
-from numaplace.core.model.marker import DECLINED, INJECT_LABEL
+from numaplace.core.model.marker import INJECT_LABEL, is_declining
 from numaplace.core.model.names import CPU, MEMORY, Amounts
 from numaplace.core.model.pod import (
     ClaimRef,
@@ -112,7 +112,7 @@ def _pod_of(raw: bytes) -> Pod | None:
             pod_requests=parse_amounts(_texts(spec.resources.requests)),
             overhead=parse_amounts(_texts(spec.overhead)),
             annotations=our_annotations(meta.annotations),
-            declines_marker=meta.labels.get(INJECT_LABEL) == DECLINED,
+            declines_marker=is_declining(meta.labels.get(INJECT_LABEL)),
             created_seconds=meta.creation_timestamp.seconds,
             # Record only that the pod has claims. The status that the kubelet serves lacks the claims' names,
             # and only the API server knows their devices.
