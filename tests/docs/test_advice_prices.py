@@ -14,7 +14,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "plugin/numaplace"
 POLICY = r"(Manager(Policy|Scope)| polic(y|ies)\b)"
-STEPS = r"KUBELET_STEPS|MANY_NUMA_NODES|POLICY_NONE|sets_kubelet=True|docs/(kubelet.md|nri.md#move-)"
+STEPS = r"KUBELET_STEPS|MANY_NUMA_NODES_PAGE|POLICY_NONE|sets_kubelet=True|docs/(kubelet.md|nri.md#move-)"
 MARKER_PRICE = r"MARKER_PRICE|docs/production.md#under-an-aligning-policy"
 NRI_PRICE = r"EXCLUSIVE_PRICE|docs/nri.md#limits|no exclusive CPUs"
 PRICES = {

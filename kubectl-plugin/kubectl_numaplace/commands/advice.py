@@ -10,8 +10,8 @@ from kubectl_numaplace.records.plugins import NVIDIA
 from kubectl_numaplace.session import Session
 
 FURTHER_STREAM = (
-    "Until its restart, NVIDIA's plugin can have a further ListAndWatch stream, with which GPUs that fail "
-    "together can stay allocatable."
+    "Until its restart, NVIDIA's plugin can have two connections from the kubelet, with which GPUs that "
+    "fail together can stay allocatable."
 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from numaplace.core.model.names import MARKER, ResourceName
-from numaplace.core.model.prices import KUBELET_STEPS, MANY_NUMA_NODES, SLOW_ADMISSIONS
+from numaplace.core.model.prices import KUBELET_STEPS, MANY_NUMA_NODES_PAGE, SLOW_ADMISSIONS
 from numaplace.core.prediction.merge_cost import HintSources, merges_quickly
 from numaplace.core.topology_manager.options import DEFAULT_MAX_ALLOWABLE_NUMA_NODES
 
@@ -33,7 +33,7 @@ def aligning_remedy(node: HintSources | None, wanted: Collection[ResourceName] =
         return "run doctor on the node, which checks whether an aligning policy suits that machine"
     if node.numa_nodes > DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
         return (
-            f"see {MANY_NUMA_NODES}, because an aligning policy can stop a kubelet with "
+            f"see {MANY_NUMA_NODES_PAGE}, because an aligning policy can stop a kubelet with "
             f"{node.numa_nodes} NUMA nodes"
         )
     if not merges_quickly(node, wanted):

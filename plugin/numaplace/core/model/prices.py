@@ -7,7 +7,7 @@ there is a harmless choice, that comes first.
 KUBELET_STEPS = "docs/kubelet.md"
 """The page on the drain, the state files and the price of each setting."""
 
-MANY_NUMA_NODES = "docs/kubelet.md#more-than-8-numa-nodes"
+MANY_NUMA_NODES_PAGE = "docs/kubelet.md#more-than-8-numa-nodes"
 
 SLOW_ADMISSIONS = "docs/kubelet.md#slow-admissions"
 

@@ -34,7 +34,7 @@ from numaplace.util.errors import InputError
 
 NO_MEMORY = MachineMemory({})
 
-MOST_NUMA_NODES = 10
+MAX_PINNED_NUMA_NODES = 10
 """The most NUMA nodes that allocation supports.
 
 The container runtime waits while numaplace compares all sets of NUMA nodes. Each further NUMA node doubles
@@ -163,11 +163,11 @@ def allocator_for(
 
 def _within_limit(topology: NumaTopology, with_cpus: Collection[int], allowed: int) -> NumaTopology:
     """Return the topology. If it has too many NUMA nodes, omit those without CPUs."""
-    limit = min(allowed, MOST_NUMA_NODES)
+    limit = min(allowed, MAX_PINNED_NUMA_NODES)
     if len(topology.nodes) <= limit:
         return topology
     if len(with_cpus) > limit:
-        remedy = "raise maxAllowableNUMANodes" if len(with_cpus) <= MOST_NUMA_NODES else "use follow"
+        remedy = "raise maxAllowableNUMANodes" if len(with_cpus) <= MAX_PINNED_NUMA_NODES else "use follow"
         raise InputError(
             f"nri.mode exclusive supports at most {limit} NUMA nodes with CPUs, this machine has "
             f"{len(with_cpus)}: {remedy}"

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 
-from numaplace.core.model.prices import MANY_NUMA_NODES
+from numaplace.core.model.prices import MANY_NUMA_NODES_PAGE
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.compare import Rule, best_of, criteria_for
 from numaplace.core.topology_manager.fast_merge import DEFAULT_LIMITS, Limits, fast_merge
@@ -110,7 +110,7 @@ def policy_for(name: str, *, topology: NumaTopology, options: PolicyOptions) -> 
     if policy is not PolicyName.NONE and len(topology.nodes) > limit:
         raise InputError(
             f"Topology Manager policy {policy.value!r} supports at most {limit} NUMA nodes, this "
-            f"machine has {len(topology.nodes)} (use 'none', or read {MANY_NUMA_NODES} before you raise the "
-            f"policy option {MAX_ALLOWABLE_NUMA_NODES})"
+            f"machine has {len(topology.nodes)} (use 'none', or read {MANY_NUMA_NODES_PAGE} before you "
+            f"raise the policy option {MAX_ALLOWABLE_NUMA_NODES})"
         )
     return policy

@@ -78,7 +78,7 @@ def _version(facts: Facts) -> Iterator[Finding]:
         yield Finding.warning(
             "kubelet-not-tested",
             untested,
-            "numaplace's model of the kubelet's managers may not match this version",
+            "numaplace may be wrong about where this version places pods",
             "use a numaplace release that was tested with this kubelet, or first check on one node that pods "
             "start and where they run",
         )

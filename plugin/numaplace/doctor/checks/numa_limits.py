@@ -8,8 +8,8 @@ from numaplace.adapters.kubelet.config.read import KubeletSettings
 from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.config.schema import NriMode
 from numaplace.core.model.mask import MAX_ENUMERATED_NODES
-from numaplace.core.model.prices import KUBELET_STEPS, MANY_NUMA_NODES, SLOW_ADMISSIONS
-from numaplace.core.pinning.allocator import MOST_NUMA_NODES
+from numaplace.core.model.prices import KUBELET_STEPS, MANY_NUMA_NODES_PAGE, SLOW_ADMISSIONS
+from numaplace.core.pinning.allocator import MAX_PINNED_NUMA_NODES
 from numaplace.core.prediction.merge_cost import (
     FEWER_DEVICE_HINTS_FROM_MINOR,
     MERGING_POLICIES,
@@ -23,13 +23,14 @@ from numaplace.doctor.hint_sources import hint_sources
 from numaplace.util.errors import InputError
 
 POLICY_NONE = (
-    f"drain the node and set topologyManagerPolicy: none; NRI can then place the CPUs ({MANY_NUMA_NODES})"
+    "drain the node and set topologyManagerPolicy: none; NRI can then place the CPUs "
+    f"({MANY_NUMA_NODES_PAGE})"
 )
 
 
 def too_many_numa_nodes(facts: Facts) -> Iterator[Finding]:
     with_cpus, allowed = len(facts.topology.nodes_with_cpus), facts.config.max_allowable_numa_nodes
-    if facts.config.nri.mode is NriMode.EXCLUSIVE and allowed < with_cpus <= MOST_NUMA_NODES:
+    if facts.config.nri.mode is NriMode.EXCLUSIVE and allowed < with_cpus <= MAX_PINNED_NUMA_NODES:
         yield Finding.warning(
             "numaplace-limit-exceeded",
             f"{with_cpus} NUMA nodes with CPUs are more than maxAllowableNUMANodes ({allowed})",

@@ -103,7 +103,7 @@ async def test_after_a_reset_the_checkpoints_devices_count_only_for_active_pods(
         await served.steerer.suspension.read()
         assert (await turn(served, spec("new"), check=True))["numaNodes"] == ([] if is_active else [0])
         served.steerer.kubelet_lost()
-        expected = "List does not yet show" if is_active else "gate-in-use"
+        expected = "PodResources does not yet show" if is_active else "gate-in-use"
         await until(lambda: expected in str(served.steerer.status.decision))
 
 

@@ -22,7 +22,7 @@ from numaplace.cli.fleet.assess.values import (
 from numaplace.cli.output.table import BOLD, filled, paint
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER
-from numaplace.core.model.prices import EXCLUSIVE_PRICE, KUBELET_STEPS, MANY_NUMA_NODES, MARKER_PRICE
+from numaplace.core.model.prices import EXCLUSIVE_PRICE, KUBELET_STEPS, MANY_NUMA_NODES_PAGE, MARKER_PRICE
 from numaplace.core.model.text import listed
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting
@@ -73,7 +73,7 @@ ENABLE_NRI = (
 )
 TOO_LARGE_TO_STEER = (
     "With so many NUMA nodes, a goal chooses the NUMA node only under the policy none, and doctor reports "
-    f"any other policy: {MANY_NUMA_NODES}."
+    f"any other policy: {MANY_NUMA_NODES_PAGE}."
 )
 
 

@@ -211,7 +211,7 @@ class Suspension:
         if self._unread:
             what = "its checkpoint cannot be read in time"
         elif self._missing:
-            what = f"List does not yet show all pods that hold {', '.join(self._missing)}"
+            what = f"PodResources does not yet show all pods that hold {', '.join(self._missing)}"
         return refused(Reason.KUBELET_STARTED, what)
 
     def times(self, settings: Settings) -> Iterator[float]:
