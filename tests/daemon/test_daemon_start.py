@@ -99,7 +99,7 @@ async def test_the_marker_waits_for_a_gate_that_is_starting_too(node):
     node.set_gate(ready=False)
     async with node.daemon() as served:
         await until(lambda: served.node.services.probe.aligns)
-        await says(served, DELAYED + "no pod of the gate is ready")
+        await says(served, DELAYED + "the gate has no ready replica")
         assert not node.offers_marker
         node.set_gate(ready=True)
         await ready(served)

@@ -61,4 +61,4 @@ class Start:
         except PeerError as error:
             return "" if error.code in ("403", "404") else f"the gate's pods cannot be listed: {error}"
         # Without an aligning policy, a pod that is bound past the gate gets the same NUMA nodes.
-        return "no pod of the gate is ready" if is_starting and (probe.awaited or probe.aligns) else ""
+        return "the gate has no ready replica" if is_starting and (probe.awaited or probe.aligns) else ""
