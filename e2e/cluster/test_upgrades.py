@@ -4,18 +4,24 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
+import signal
+import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
-from cluster.anycluster import IMAGE_REPOSITORY, IMAGE_TAG, KUBELET_CONFIGURATION
+from cluster.anycluster import IMAGE, IMAGE_REPOSITORY, IMAGE_TAG, KUBELET_CONFIGURATION
 from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.exporter import OBJECTS
 from cluster.helm import Helm
 from cluster.kubelet import POD_RESOURCES, kubelet
 from cluster.large_node import ALL, TOPOLOGY, large_node
+from cluster.runtime import DEBIANS_VERSION
+from cluster.shell import Bash
 from cluster.testsite import DAEMON_PODS, NAMESPACE, RELEASE, merged
 from harness import podresources
 from harness.hardware import SOURCES, VF
@@ -31,6 +37,8 @@ RAN = "pods ran with VF, GPU and CPU on one NUMA node"
 PODS_AT_ONCE = 4
 """With the two resident pods, a NUMA node always has room: no pod has a reason to be split."""
 EXCLUSIVE_CPUS = len(ALL) - len(TOPOLOGY.nodes)
+STOP_SECONDS = 80
+MOST_DELAY_SECONDS = 5
 
 
 def values_for(large):
@@ -39,6 +47,7 @@ def values_for(large):
     return {
         "image": {"repository": IMAGE_REPOSITORY, "tag": IMAGE_TAG, "pullPolicy": "Never"},
         "nodeLabel": "",
+        "nodeSelector": {"kubernetes.io/hostname": "n1"},
         "nodeResourceTopologyCRD": {"create": True},
         "extraVolumes": [sysfs],
         "extraVolumeMounts": [{"name": "simulated", "mountPath": "/simulated/sys", "readOnly": True}],
@@ -57,8 +66,10 @@ def values_for(large):
 class Site:
     """The node, its pods with their numbers of CPUs, and what was counted."""
 
-    def __init__(self, api, large, helm):
-        self.api, self.large, self.helm, self.values = api, large, helm, values_for(large)
+    def __init__(self, plane, large, helm):
+        self.plane, self.api = plane, plane.api
+        self.large, self.helm, self.values = large, helm, values_for(large)
+        self.shell = Bash(large.folder, {"kubectl": built("kubectl")}, helm.env)
         self.cpus, self.streaming, self.counts = {}, set(), Counter()
         self._numa_node = {
             **large.hardware.devices[VF],
@@ -166,7 +177,7 @@ def node():
     scratch = built("scratch")
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(
-            control_plane(built("controlplane"), built("etcd"), scratch / "plane", nodes=("n1",))
+            control_plane(built("controlplane"), built("etcd"), scratch / "plane", nodes=("n1", "n2"))
         )
         large = stack.enter_context(large_node("containerd", scratch, number=1))
         large.runtime.import_image(built("image"))
@@ -179,7 +190,7 @@ def node():
         helm = Helm(
             built("helm"), plane.kubeconfig("admin"), scratch / "helm", release=RELEASE, namespace=NAMESPACE
         )
-        site = Site(plane.api, large, helm)
+        site = Site(plane, large, helm)
         helm.install(site.values)
         until((relay / "kubelet.sock").exists, "the relay", limit_seconds=300, detail=site.daemons)
         plugin.start()
@@ -220,6 +231,154 @@ def test_upgrades_reject_no_pod_and_lose_no_cpu(node):
     for what, count in node.counts.items():
         print(f"{count:5} {what}")
     print(f"    0 pods were rejected; the last pod got all {EXCLUSIVE_CPUS} exclusive CPUs")
+
+
+class PlainPods:
+    """Pods without devices on one node, with or without numaplace."""
+
+    def __init__(self, api, large):
+        self._api, self._large = api, large
+
+    def create(self, prefix, *, grace_seconds=1, limits=None):
+        manifest = Pod.of(unique(prefix), limits or {}).manifest()
+        manifest["spec"] |= {
+            "nodeName": self._large.space.spec.name,
+            "terminationGracePeriodSeconds": grace_seconds,
+        }
+        return self._api.create(PODS, manifest)["metadata"]["name"]
+
+    def container(self, pod, *, other_than=None):
+        """Wait until the pod's container runs, and return its id."""
+
+        def running():
+            found = self._large.cri().running().get((pod, "main"))
+            return found if found != other_than else None
+
+        return until(running, f"the container of {pod}", limit_seconds=60, every_seconds=0.1)
+
+    def probe(self):
+        """Return the seconds until a new pod runs, its killed container is back, and the pod is gone."""
+        times = [time.monotonic()]
+        pod = self.create("probe")
+        first = self.container(pod)
+        times.append(time.monotonic())
+        self._large.runtime.kill(first)
+        self.container(pod, other_than=first)
+        times.append(time.monotonic())
+        self._api.delete(f"{PODS}/{pod}")
+        until(lambda: not self._api.exists(f"{PODS}/{pod}"), f"the end of {pod}", every_seconds=0.1)
+        times.append(time.monotonic())
+        return [after - before for before, after in pairwise(times)]
+
+    @contextlib.contextmanager
+    def terminating(self):
+        """Delete a pod whose container exits only after the block. Yield the pod's name."""
+        pod = self.create("database", grace_seconds=900)
+        container = self.container(pod)
+        self._large.runtime.kill(container, signal.SIGSTOP)
+        self._api.delete(f"{PODS}/{pod}")
+        try:
+            yield pod
+        finally:
+            self._large.runtime.kill(container, signal.SIGCONT)
+
+
+@pytest.fixture
+def twin(node):
+    """A second node, without numaplace."""
+    with (
+        large_node("containerd", built("scratch"), number=2) as large,
+        kubelet(large.space, plane=node.plane, runtime_socket=large.runtime.socket),
+    ):
+        yield PlainPods(node.api, large)
+        until(lambda: not node.pods(), "the pods' deletion", limit_seconds=150)
+
+
+def doctor(node):
+    said = node.shell("kubectl numaplace doctor n1 2>&1 || true").out
+    return re.sub(r"\n +(?! |kubectl)", " ", said)
+
+
+def has_only_a_new_ready_daemon(node, old):
+    daemons = node.daemons()
+    return old not in daemons and [one.get("ready") for one in daemons.values()] == [True]
+
+
+def begin_upgrade(node):
+    """Change the daemon's pod, and return the name of the old one."""
+    until(lambda: has_only_a_new_ready_daemon(node, None), "a ready daemon", limit_seconds=300)
+    [old] = node.daemons()
+    node.helm.upgrade(merged(node.values, {"podAnnotations": {"replaces": old}}))
+    return old
+
+
+@pytest.mark.timeout(900)
+def test_an_upgrade_beside_a_slowly_stopping_pod_delays_no_other_pod(node, twin):
+    both, rounds = (PlainPods(node.api, node.large), twin), []
+
+    def probe_until(condition, what):
+        def probed():
+            with ThreadPoolExecutor(len(both)) as pool:
+                rounds.append(list(pool.map(PlainPods.probe, both)))
+            return condition()
+
+        until(probed, what, limit_seconds=300, detail=node.daemons)
+
+    node.check()
+    with both[0].terminating() as database, twin.terminating():
+        stops_at = time.monotonic() + STOP_SECONDS
+        old = begin_upgrade(node)
+        probe_until(lambda: all(one.get("started") for one in node.daemons().values()), "the new daemon")
+        waits = f"the rollout waits on this node: pod default/{database} is terminating"
+        probe_until(lambda: waits in doctor(node), "doctor to name the pod")
+        probe_until(lambda: time.monotonic() > stops_at, "the end of the stop")
+        assert node.daemons()[old]["ready"]
+    probe_until(lambda: has_only_a_new_ready_daemon(node, old), "the end of the rollout")
+    node.shell(f"kubectl -n {NAMESPACE} rollout status ds/{RELEASE} --timeout=60s")
+    delays = []
+    for step, what in enumerate(("a new pod runs", "a crashed container is back", "a deleted pod is gone")):
+        ours, twins = (max(times[which][step] for times in rounds) for which in range(2))
+        delays.append(max(times[0][step] - times[1][step] for times in rounds))
+        print(
+            f"{what}: at most {ours:.1f} s, twin {twins:.1f} s, delay {delays[-1]:.1f} s, {len(rounds)} times"
+        )
+    assert max(delays) <= MOST_DELAY_SECONDS
+
+
+@pytest.mark.skipif(
+    DEBIANS_VERSION == "1.7", reason="containerd 1.7.24 does not wait for stopping containers"
+)
+@pytest.mark.timeout(600)
+def test_deleting_the_old_daemon_ends_a_rollout_that_waits(node):
+    with PlainPods(node.api, node.large).terminating() as database:
+        old = begin_upgrade(node)
+        until(lambda: "the rollout waits" in doctor(node), "the rollout to wait", limit_seconds=200)
+        node.shell(f"kubectl -n {NAMESPACE} delete pod {old} --wait=false")
+        reason = f"has not listed its containers yet; pod default/{database} is terminating"
+        until(lambda: reason in doctor(node), "the reason", limit_seconds=120, detail=lambda: doctor(node))
+    until(lambda: has_only_a_new_ready_daemon(node, old), "the end of the rollout", limit_seconds=150)
+    until(lambda: not node.pods(), "the pod's deletion", limit_seconds=150)
+
+
+@pytest.mark.skipif(not DEBIANS_VERSION, reason="containerd 2.4 gets a lost update again at once")
+@pytest.mark.timeout(600)
+def test_the_command_of_doctor_ends_an_overlap(node):
+    """The exclusive pod arrives only while the shared container is starting."""
+    pods, names = PlainPods(node.api, node.large), []
+    node.large.runtime.tag_image(IMAGE, "docker.io/library/busybox:1.37")
+    until(lambda: has_only_a_new_ready_daemon(node, None), "a ready daemon", limit_seconds=300)
+    with node.large.holding(lambda: names.append(pods.create("shared"))):
+        names.append(pods.create("exclusive", limits={"cpu": 2, "memory": "32Mi"}))
+        exclusive = node.large.cpus(pods.container(names[1]))
+    shared = pods.container(names[0])
+    assert exclusive < node.large.cpus(shared)
+    [command] = until(lambda: re.findall(r"kubectl run .*", doctor(node)), "the remedy", limit_seconds=120)
+    node.shell(command)
+    assert node.large.cpus(shared) == ALL - exclusive
+    until(lambda: "not-applied" not in doctor(node), "the warning to end", limit_seconds=120)
+    for name in names:
+        node.api.delete(f"{PODS}/{name}")
+    until(lambda: not node.pods(), "the pods' deletion", limit_seconds=150)
 
 
 @pytest.mark.timeout(600)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import socket
 from dataclasses import replace
 from typing import Any
@@ -9,7 +10,7 @@ from typing import Any
 import pytest
 from doctor_site import Patient, Report
 from numaplace.api.codec import decode
-from numaplace.api.nri import DegradedContainer, NriContainer, NriStatus, SplitPod
+from numaplace.api.nri import AWAITS_RUNTIME, DegradedContainer, NriContainer, NriStatus, SplitPod
 from numaplace.core.model.podresources import Allocatable
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, PathKind, Sample, SocketFact
@@ -43,6 +44,31 @@ async def test_a_runtime_that_refuses_us(running: Patient) -> None:
     report = await examined(running, None, nri_socket=PathKind.SOCKET)
     report.one("nri", Level.UNKNOWN, "connection-unknown")
     (await examined(running, page, nri_socket=PathKind.DENIED)).problem("nri", "permission-denied")
+
+
+async def test_a_connection_that_waits_for_a_stopping_container(running: Patient) -> None:
+    page = NriStatus("follow", reason=f"{AWAITS_RUNTIME}; pod default/db is terminating")
+    report = await examined(running, page, nri_socket=PathKind.SOCKET)
+    finding = report.problem("nri", "runtime-disconnected", "is waiting", "default/db")
+    assert "containers that are stopping" in finding.advice
+
+
+async def test_a_rollout_that_waits_is_a_warning_and_no_lost_connection(running: Patient) -> None:
+    samples = (
+        Sample("numaplace_build_info", {}, 1),
+        Sample("numaplace_handover_state", {"state": "waiting"}, 1),
+    )
+    daemon = DaemonFact("", 503, "pod default/db is terminating", samples, nri=NriStatus("follow"))
+    findings = examine(replace(await running.facts(**FOLLOW), daemon=daemon))
+    Report(findings).warning("daemon", "handover-waiting", "default/db")
+    assert not [one for one in findings if one.check in ("nri", "daemon") and one.level is Level.PROBLEM]
+
+
+async def test_a_lost_update_gets_a_command_that_starts_a_container_on_this_node(running: Patient) -> None:
+    lost = DegradedContainer("default", "logger", "main", "not-applied", "runs on CPUs 0-7 instead of 0-3")
+    page = NriStatus("exclusive", connected=True, degraded=(lost,))
+    finding = (await examined(running, page, node_name="n1")).warning("nri", "containers-degraded")
+    assert '--overrides={"spec":{"nodeName":"n1"}}' in shlex.split(finding.advice.splitlines()[-1])
 
 
 async def test_a_runtime_that_is_connected(running: Patient) -> None:

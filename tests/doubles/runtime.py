@@ -37,6 +37,7 @@ class FakeRuntime:
         self._accepting = asyncio.Lock()
         self._events = asyncio.Lock()
         self._changed = asyncio.Event()
+        self._not_stopping = asyncio.Lock()
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
@@ -121,6 +122,12 @@ class FakeRuntime:
                 answer = await self._call_plugin("StopContainer", self.containers[id_])
                 self._apply(pb.UpdatesResponse.FromString(answer).update)
 
+    @asynccontextmanager
+    async def stopping(self) -> AsyncIterator[None]:
+        """Wait for a container's exit while the context is open. No new plugin is synchronized meanwhile."""
+        async with self._not_stopping:
+            yield
+
     async def remove_container(self, id_: str) -> None:
         await self.stop_container(id_)
         async with self._events:
@@ -158,7 +165,7 @@ class FakeRuntime:
             async with self._accepting:
                 connection = PluginConnection(reader, writer, self.behaviour, on_update=self._update)
                 identity = await connection.introduced()
-                async with self._events:
+                async with self._not_stopping, self._events:
                     self._apply(await self._synchronize(connection))
                     self.plugin, self._connection = identity, connection
                     self._changed.set()

@@ -19,6 +19,13 @@ def serving_daemons(daemons: Iterable[Daemon]) -> dict[str, Daemon]:
     return by_node
 
 
+def unready_successors(daemons: Collection[Daemon]) -> list[Daemon]:
+    """Return the new daemons that run beside a ready old one, and are not ready themselves."""
+    ready = {(one.node, one.namespace, one.daemon_set) for one in daemons if one.is_running and one.is_ready}
+    unready = (one for one in daemons if one.is_running and one.container_runs and not one.is_ready)
+    return [one for one in unready if (one.node, one.namespace, one.daemon_set) in ready]
+
+
 def candidates(daemons: Iterable[Daemon], preferred_nodes: Collection[str] = ()) -> list[Daemon]:
     """Return the running daemons, with those first that are most likely to respond."""
     running = (daemon for daemon in daemons if daemon.is_running)

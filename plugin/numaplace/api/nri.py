@@ -9,6 +9,9 @@ from typing import ClassVar
 
 from numaplace.api.codec import Endpoint, Record
 
+AWAITS_RUNTIME = "the runtime has not listed its containers yet"
+"""The start of ``NriStatus.reason`` while a new connection waits for the container runtime."""
+
 
 class NriContainer(Record, frozen=True):
     """A pinned container. If ``memory_nodes`` is empty, its memory may come from any NUMA node."""

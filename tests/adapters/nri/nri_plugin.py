@@ -71,6 +71,12 @@ class NotingObserver:
         self.outcomes: list[tuple[str, str]] = []
         self.errors: list[str] = []
 
+    def connecting(self) -> None:
+        pass
+
+    def listing(self) -> None:
+        pass
+
     def connected(self, runtime: Runtime) -> None:
         self.runtimes.append(runtime)
 

@@ -5,15 +5,19 @@ Each check prints its findings as messages. A function that returns false has fo
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 from functools import partial
 
 from kubectl_numaplace.commands import advice
+from kubectl_numaplace.commands.node import attempt, query_of
 from kubectl_numaplace.console import indented, printable
 from kubectl_numaplace.decisions import leftovers, plugins, rollout
+from kubectl_numaplace.decisions.daemons import unready_successors
 from kubectl_numaplace.records.daemons import GENERATION_LABEL
 from kubectl_numaplace.records.nodes import Node
 from kubectl_numaplace.records.plugins import NVIDIA
+from kubectl_numaplace.remote import MAX_ATTEMPTS
 from kubectl_numaplace.session import Session, some_of
 
 
@@ -93,6 +97,22 @@ def _stall_lines(session: Session, stall: rollout.Stall, nodes: Sequence[Node]) 
         yield "If the old daemons had the goal pack or spread, wait until the new ones are Ready, and run:"
         yield advice.restart_commands(session, restarts)
         yield advice.FURTHER_STREAM
+
+
+def warn_of_waiting_rollouts(session: Session) -> None:
+    """Ask the new daemons why they are not ready. A node's report comes from its old daemon."""
+    named = session.arguments.nodes
+    successors = unready_successors(session.cluster.daemons())
+    query = query_of(session, "doctor", "--output", "json")
+    for daemon in [one for one in successors if not named or one.node in named][:MAX_ATTEMPTS]:
+        try:
+            findings = json.loads(attempt(partial(query, daemon)).out)["findings"]
+        except ValueError:
+            continue  # The daemon has exited meanwhile, or its node does not respond.
+        for finding in findings:
+            if finding["code"] == "handover-waiting":
+                text = f"warning: node {daemon.node}: {finding['summary']}\n  do: {finding['advice']}"
+                session.console.warn("\n".join(map(printable, text.split("\n"))))
 
 
 def check_plugins(session: Session) -> bool:

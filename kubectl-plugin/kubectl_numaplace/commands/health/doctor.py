@@ -31,6 +31,7 @@ def doctor(session: Session) -> int:
     console.progress("")
     # A stall comes first, because the old daemons advise restoring the objects that the upgrade has removed.
     is_not_stalled = checks.check_rollouts(session)
+    checks.warn_of_waiting_rollouts(session)
 
     def examine(daemon: Daemon) -> Result:
         return examination.of(daemon, *session.arguments.passed)

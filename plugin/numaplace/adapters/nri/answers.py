@@ -146,6 +146,7 @@ class Answers:
         return pb.ConfigureResponse(events=SUBSCRIBED).SerializeToString()
 
     async def _synchronize(self, payload: bytes) -> bytes:
+        self._observer.listing()
         request = pb.SynchronizeRequest.FromString(payload)
         listed = len(self._pods) + len(self._containers) + len(request.pods) + len(request.containers)
         if listed > MAX_LISTED:

@@ -89,6 +89,7 @@ class _Session:
 
     def __init__(self, plugin: Plugin, observer: Observer, *, environment: Environment | None) -> None:
         self._plugin = plugin
+        self._observer = observer
         self._answers = Answers(plugin, observer, environment=environment)
 
     @property
@@ -98,6 +99,7 @@ class _Session:
     async def run(self, socket: Path, identity: Identity) -> str:
         """Connect and serve, and return why the connection ended. Raises ``OSError`` if connecting fails."""
         reader, writer = await asyncio.open_unix_connection(socket)
+        self._observer.connecting()
         reason = ""
         try:
             async with asyncio.TaskGroup() as group:

@@ -111,6 +111,12 @@ class Environment(Protocol):
 class Observer(Protocol):
     """Receives connection events and the outcomes of calls, for logs and metrics."""
 
+    def connecting(self) -> None:
+        """Note that the socket is connected. The runtime may take long to send its list of containers."""
+
+    def listing(self) -> None:
+        """Note that the runtime is sending its list of containers."""
+
     def connected(self, runtime: Runtime) -> None:
         """Note that the plugin has synchronized with a runtime, and will receive its events from now on."""
 

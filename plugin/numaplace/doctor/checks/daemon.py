@@ -42,7 +42,8 @@ def daemon(facts: Facts) -> Iterator[Finding]:
             "give numaplace another port (http.address), or name the configuration that the daemon runs with",
         )
     else:
-        yield _ready(seen)
+        if seen.status == 200 or not is_waiting(seen):
+            yield _ready(seen)
         yield from _handover(facts, seen)
         yield from _metric_findings(seen)
         yield from variables(seen)
@@ -86,9 +87,25 @@ def _ready(seen: DaemonFact) -> Finding:
     return Finding.ok("ready", f"the daemon is ready{other}", f"{seen.url}/readyz: {seen.text}")
 
 
+def is_waiting(seen: DaemonFact) -> bool:
+    """Return whether another daemon serves the node, as during an upgrade."""
+    return HandoverState.WAITING in _handover_states(seen)
+
+
+def _handover_states(seen: DaemonFact) -> set[str]:
+    return {one.labels["state"] for one in seen.values("numaplace_handover_state") if one.value}
+
+
 def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
-    states = {one.labels["state"] for one in seen.values("numaplace_handover_state") if one.value}
-    if HandoverState.WAITING in states:
+    if is_waiting(seen) and seen.status != 200:
+        yield Finding.warning(
+            "handover-waiting",
+            f"the rollout waits on this node: {seen.text}",
+            f"{seen.url}/readyz: status {seen.status}",
+            "the old daemon still serves the node, and the rollout continues by itself. If some pod is "
+            "always terminating there, see docs/upgrade.md#with-nri",
+        )
+    elif is_waiting(seen):
         yield Finding.warning(
             "handover-waiting",
             "this daemon waits: another numaplace daemon serves the node",
@@ -96,7 +113,7 @@ def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
             "during an upgrade, run doctor again. Otherwise stop one of the daemons: a service and a "
             "DaemonSet, or two releases of the chart",
         )
-    if HandoverState.UNLOCKED in states:
+    if HandoverState.UNLOCKED in _handover_states(seen):
         yield Finding.warning(
             "handover-unlocked",
             "the daemon does not hold its handover locks: its next upgrade may reject pods",

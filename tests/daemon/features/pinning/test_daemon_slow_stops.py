@@ -1,0 +1,140 @@
+"""A new NRI connection waits for stopping containers, so a handover waits for slowly terminating pods."""
+
+from __future__ import annotations
+
+import time
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+from cluster_site import NODE, env_of
+from daemon_site import MACHINE, VF, build_site, until
+from doubles.runtime import FakeRuntime
+from nri_site import PATIENT_RUNTIME, Node, page
+from numaplace.adapters.apiserver.objects import Termination
+from numaplace.api.nri import AWAITS_RUNTIME
+from numaplace.daemon.endpoints import STARTING_SECONDS
+from numaplace.daemon.features.pinning.slow_stops import slow_stops
+from numaplace.daemon.handover import WAITING
+
+DB = ("default", "db")
+
+
+@pytest.fixture
+async def node(root):
+    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    site.resources = (VF,)
+    runtime = FakeRuntime(root / "nri.sock", PATIENT_RUNTIME)
+    async with site.kubelet, runtime.running():
+        yield Node(site, runtime)
+
+
+def put(api, *, grace=None, phase="Running", uid="uid-db"):
+    """Publish the pod ``DB``. With ``grace``, it has just been deleted."""
+    metadata = {"namespace": "default", "name": "db", "uid": uid}
+    if grace is not None:
+        deadline = datetime.fromtimestamp(time.time() + grace, UTC)
+        metadata |= {"deletionTimestamp": f"{deadline:%FT%TZ}", "deletionGracePeriodSeconds": grace}
+    spec = {"nodeName": NODE, "containers": [{"name": "main"}]}
+    api.put({"metadata": metadata, "spec": spec, "status": {"phase": phase}})
+
+
+@asynccontextmanager
+async def second_daemon(node, api, mode):
+    """Yield a daemon that waits for another one, and the function that stops the other one."""
+    async with AsyncExitStack() as old:
+        await old.enter_async_context(node.serving("follow"))
+        async with node.serving(mode, wait=False, env=env_of(node.site, api)) as new:
+            yield new, old.aclose
+
+
+async def until_readyz(served, status, text=""):
+    async def matches():
+        found = await served.page("/readyz")
+        return found[0] == status and text in found[1]
+
+    await until(matches)
+
+
+@pytest.mark.parametrize(
+    ("grace_seconds", "left_seconds", "is_slow"),
+    [(1800, 1800, True), (1800, 1, True), (31, 31, True), (30, 30, False), (1800, 0, False), (0, 0, False)],
+)
+def test_a_long_grace_period_counts_until_its_end(grace_seconds, left_seconds, is_slow):
+    terminating = {DB: Termination(grace_seconds, 5000 + left_seconds)}
+    assert bool(slow_stops(terminating, now_seconds=5000)) == is_slow
+
+
+def test_the_pod_with_the_latest_deadline_is_named():
+    terminating = {
+        ("a", "job"): Termination(900, 100),
+        DB: Termination(300, 200),
+        ("z", "web"): Termination(30, 9),
+    }
+    assert slow_stops(terminating, now_seconds=0) == (
+        "pod default/db and 1 more are terminating, for at most 200 more seconds"
+    )
+
+
+ENDS = {
+    "removed": lambda api: api.delete(*DB),
+    "kept by a finalizer": lambda api: put(api, grace=1800, phase="Succeeded"),
+    "deleted again with a short period": lambda api: put(api, grace=1),
+    "replaced": lambda api: put(api, uid="next"),
+}
+
+
+@pytest.mark.parametrize(("mode", "end"), [*(("follow", end) for end in ENDS), ("exclusive", "removed")])
+async def test_a_waiting_daemon_is_unready_while_a_pod_terminates_slowly(node, api, mode, end):
+    put(api)
+    async with second_daemon(node, api, mode) as (new, _):
+        await until_readyz(new, 200)
+        put(api, grace=1800)
+        await until_readyz(new, 503, "pod default/db is terminating")
+        assert (await page(new))["reason"] == WAITING
+        ENDS[end](api)
+        await until_readyz(new, 200)
+
+
+async def test_without_nri_a_terminating_pod_delays_nothing(node, api):
+    put(api, grace=1800)
+    async with second_daemon(node, api, "off") as (new, _):
+        await until(lambda: new.knows("db"))
+        await until_readyz(new, 200, WAITING)
+
+
+async def test_unknown_pods_delay_the_handover_only_during_the_start(node, api):
+    api.verbs["pods"] = []
+    async with second_daemon(node, api, "follow") as (new, _):
+        await until_readyz(new, 503, "has not listed the node's pods")
+        new.clock.skip(STARTING_SECONDS)
+        await until_readyz(new, 200)
+
+
+async def test_if_the_old_daemon_exits_anyway_the_new_one_connects_and_says_why_it_waits(node, api):
+    put(api, grace=1800)
+
+    async def has_reason():
+        return (await page(new))["reason"].startswith(f"{AWAITS_RUNTIME}; pod default/db is terminating")
+
+    async with second_daemon(node, api, "exclusive") as (new, stop_old):
+        async with node.runtime.stopping():
+            await stop_old()
+            await until(has_reason)
+            assert not (await page(new))["connected"]
+        await until(lambda: new.count("numaplace_nri_connected") == 1)
+        assert (await page(new))["reason"] == ""
+        await until_readyz(new, 200)
+
+
+async def test_the_old_daemons_own_stop_does_not_delay_the_registration_that_it_waits_for(
+    node, api, monkeypatch
+):
+    monkeypatch.setattr("numaplace.daemon.features.pinning.feature.CONNECT_SECONDS", 3600)
+    put(api, grace=15)
+    async with second_daemon(node, api, "exclusive") as (new, stop_old), node.runtime.stopping():
+        await until_readyz(new, 200)
+        await stop_old()
+        await until_readyz(new, 200, "ready\n")
+        assert not (await page(new))["connected"]
