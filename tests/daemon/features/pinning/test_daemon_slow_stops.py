@@ -92,7 +92,7 @@ async def test_a_waiting_daemon_is_unready_while_a_pod_terminates_slowly(node, a
         await until_readyz(new, 200)
         put(api, grace=1800)
         await until_readyz(new, 503, "pod default/db is terminating")
-        assert (await page(new))["reason"] == WAITING
+        assert (await page(new))["reason"] == "another daemon serves this node"
         ENDS[end](api)
         await until_readyz(new, 200)
 
