@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from numaplace.core.model.names import CPU, DeviceId, PodKey, ResourceName
+from numaplace.core.model.names import CPU, NO_IDS, DeviceId, PodKey, ResourceName
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +61,9 @@ class PodUse:
 
     ``cpus`` and ``memory`` are pod-level resources (kubelet 1.37). They include the CPUs and memory of the
     pod's containers.
+
+    ``markers`` are the pod's placeholder devices (``names.MARKER``). They are no resource of the node, so the
+    containers' ``devices`` lack them, and they do not make two entries differ.
     """
 
     namespace: str
@@ -68,6 +71,7 @@ class PodUse:
     containers: tuple[ContainerUse, ...] = ()
     cpus: frozenset[int] = frozenset()
     memory: tuple[MemoryBlock, ...] = ()
+    markers: frozenset[DeviceId] = field(default=NO_IDS, compare=False, repr=False)
 
     @property
     def key(self) -> PodKey:

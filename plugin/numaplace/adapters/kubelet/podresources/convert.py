@@ -24,7 +24,7 @@ from typing import cast
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
 from numaplace.adapters.kubelet.calls import MAX_PODS, parsed, too_large
 from numaplace.core.model.mask import MAX_NODE
-from numaplace.core.model.names import MARKER, DeviceId, ResourceName
+from numaplace.core.model.names import MARKER, NO_IDS, DeviceId, ResourceName
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.util.errors import PeerError
 from numaplace.util.slices import at_once
@@ -165,7 +165,8 @@ def _in_order(message: pb.PodResources) -> Generator[None, None, bytes]:
 
 def _parts_of(pod: PodUse) -> int:
     cpus = len(pod.cpus) + sum(len(container.cpus) for container in pod.containers)
-    return cpus // _CPUS_PER_PART + sum(
+    ids = cpus // _CPUS_PER_PART + len(pod.markers)
+    return ids + sum(
         1 + len(one.memory) + sum(1 + len(block.ids) for block in one.devices) for one in pod.containers
     )
 
@@ -281,9 +282,11 @@ def decoding_pod(raw: bytes) -> Generator[None, None, PodUse | None]:
 def _pod_of(message: pb.PodResources) -> Generator[None, None, PodUse]:
     if len(message.containers) > MAX_CONTAINERS:
         raise too_large(f"a pod of more than {MAX_CONTAINERS} containers")
-    containers = []
+    containers, markers = [], set[DeviceId]()
     for one in message.containers:
-        containers.append(_container(one))
+        blocks = _blocks(one.devices)
+        containers.append(_container(one, blocks))
+        markers.update(*(block.ids for block in blocks if block.resource == MARKER))
         if not len(containers) % _ENTRIES_AT_ONCE:
             yield
     return PodUse(
@@ -292,22 +295,23 @@ def _pod_of(message: pb.PodResources) -> Generator[None, None, PodUse]:
         containers=tuple(containers),
         cpus=_cpus(message),
         memory=_memory(message.memory),
+        markers=frozenset(markers) or NO_IDS,
     )
 
 
-def _container(message: pb.ContainerResources) -> ContainerUse:
+def _container(message: pb.ContainerResources, blocks: Iterable[DeviceBlock]) -> ContainerUse:
     return ContainerUse(
         name=message.name,
-        devices=_devices(message.devices),
+        devices=_devices(blocks),
         cpus=_cpus(message),
         memory=_memory(message.memory),
         claims=tuple([f"{one.claim_namespace}/{one.claim_name}" for one in message.dynamic_resources]),
     )
 
 
-def _devices(messages: Iterable[pb.ContainerDevices]) -> tuple[DeviceBlock, ...]:
+def _devices(listed: Iterable[DeviceBlock]) -> tuple[DeviceBlock, ...]:
     """Return the device blocks, except those of markers. Sort them, because the kubelet's order varies."""
-    blocks = [one for one in _blocks(messages) if one.resource != MARKER]
+    blocks = [one for one in listed if one.resource != MARKER]
     if len(blocks) > 1:
         blocks.sort(key=_block_order)
     return tuple(blocks)

@@ -27,6 +27,7 @@ from numaplace.core.steering.turn import Step, Turn
 from numaplace.core.steering.unmarked import is_left_to_kubelet
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.effects import Granted, SteeredGrants
+from numaplace.daemon.features.steering.turns.missed import MissedTurns
 from numaplace.daemon.features.steering.turns.unsteered import Unsteered
 from numaplace.metrics.labels import TurnEnd, TurnOutcome
 from numaplace.util.pacing import TokenBuckets
@@ -34,6 +35,11 @@ from numaplace.util.recent import Recent
 
 STEERED = "NUMASteered"
 NOT_STEERED = "NUMANotSteered"
+MAY_NOT_FOLLOW = "The pod may not follow the strategy: "
+_WITHOUT_TURN = {
+    Reason.UNANNOUNCED: "the gate did not announce it to the node's daemon; run kubectl numaplace doctor",
+    Reason.OUT_OF_TIME: "it reached the kubelet too long after the gate had announced it",
+}
 REMINDER_BURST = 10
 REMINDER_SECONDS = 30.0
 """The rate limit for ``NUMANotSteered`` Events.
@@ -63,6 +69,7 @@ class TurnReport:
     ) -> None:
         self.grants = SteeredGrants()
         self.unsteered = Unsteered(context)
+        self.missed = MissedTurns(context)
         self._context, self._lacks_marker, self._model = context, lacks_marker, model
         self._send = context.send_event or (lambda _: None)
         self._requests: Counter[TurnOutcome] = Counter()
@@ -132,6 +139,8 @@ class TurnReport:
         admitted = end is TurnEnd.ADMITTED
         self._context.report.metrics.count_turn(end, interrupted=admitted and entry.interrupted is not None)
         self._overdue = self._overdue + 1 if end is TurnEnd.OVERDUE else 0
+        if end is not TurnEnd.OVERDUE or entry.is_allocated():
+            self.missed.reported(entry.pod)
         if not admitted or (snapshot := self._context.snapshot) is None:
             return
         pod, turn = entry.pod, entry.plan.turn if entry.plan else Turn(refusal=entry.refusal)
@@ -154,7 +163,13 @@ class TurnReport:
             )
             self._not_steered(pod, refusal, text)
         elif refusal.reason not in NOTHING_TO_DO and not is_left_to_kubelet(pod, self._model()):
-            self._not_steered(pod, refusal, f"The pod may not follow the strategy: {with_remedy(refusal)}")
+            self._not_steered(pod, refusal, MAY_NOT_FOLLOW + with_remedy(refusal))
+
+    def without_turn(self, pod: Pod, refusal: Refusal) -> None:
+        """Report a pod that ``MissedTurns`` has found."""
+        if refusal.reason not in NOTHING_TO_DO:
+            why = _WITHOUT_TURN.get(refusal.reason) or with_remedy(refusal)
+            self._not_steered(pod, refusal, MAY_NOT_FOLLOW + why)
 
     def _not_steered(self, pod: Pod, refusal: Refusal, text: str) -> None:
         if not self._reminders.take(pod.namespace, self._context.clock()):
