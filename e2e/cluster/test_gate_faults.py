@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import random
 import signal
 import time
@@ -10,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 import pytest
+from cluster.api import Json
 from cluster.gated import MARKER, PODS, REPLICAS, GatedCluster, setting
 from harness.hardware import VF
 from harness.pods import Pod, unique
@@ -128,3 +130,52 @@ def test_a_fault_in_a_burst(gated: GatedCluster, party: str, how: signal.Signals
         assert failed.keys() <= (early if exited else set()), failed
         _assert_recovered(gated)
     print(dict(counts))
+
+
+def test_recreating_the_pods_that_report_names_repairs_a_burst_without_the_gate(gated: GatedCluster) -> None:
+    worker = gated.add_worker(2)
+
+    def spread() -> list[int]:
+        homes = list(worker.numa_nodes().values())
+        return [homes.count([0]), homes.count([1])]
+
+    def run(command: str) -> Json:
+        return json.loads(gated.plugin(command, worker.name, "-o", "json").stdout)
+
+    def warned() -> list[str]:
+        return [one["detail"] for one in run("doctor")["findings"] if one["code"] == "pods-not-spread"]
+
+    def told() -> set[str]:
+        events = gated.api.items("/api/v1/namespaces/default/events?fieldSelector=reason=NUMANotSteered")
+        return {one["involvedObject"]["name"] for one in events}
+
+    def wait_for_steering() -> None:
+        gated.wait(lambda: "gate-in-use" in str(worker.daemon.page("/steering")), "steering")
+
+    wait_for_steering()
+    with gated.without_webhook():
+        gated.wait(lambda: "numaplace gate" not in gated.probe(), "the webhook to be off")
+        limits, node = {"cpu": 1, "memory": "128Mi", MARKER: 1}, {"kubernetes.io/hostname": worker.name}
+        gated.deploy("db", limits, replicas=8, nodeSelector=node)
+        gated.wait_running(8)
+    assert spread() == [8, 0]
+    gated.wait(lambda: told() >= gated.pods().keys(), "an Event for each pod", detail=told)
+
+    worker.daemon.terminate()
+    worker.daemon.start()
+    worker.daemon.wait_ready()
+    gated.wait_for_devices()
+    gated.wait_for_gate()
+    wait_for_steering()
+    (detail,) = gated.wait(warned, "doctor's warning")
+    print(gated.plugin("report", worker.name).stdout)
+    named = [one["name"] for one in run("report")["balance"][0]["recreate"]]
+    assert (len(named), set(named)) == (4, {name for name in gated.pods() if name in detail})
+
+    for name in named:
+        gated.kubectl("delete", "pod", name)
+        gated.wait_running(8)
+    gated.wait(lambda: sum(spread()) == 8, "the old pods to go", detail=spread)
+    assert spread() == [4, 4]
+    gated.wait(lambda: not run("report")["balance"][0]["recreate"], "report to name no pod")
+    assert not warned()

@@ -205,6 +205,19 @@ class Plugins(Record, frozen=True):
     attachable_resources: tuple[ResourceName, ...] = ()
 
 
+class Spreading(Record, frozen=True):
+    """The inputs for judging the balance of a node on which steering or NRI applies ``least-allocated``.
+
+    ``pods`` are the running pods whose replacements would follow the node's strategy, and which have not
+    opted out. The other fields are the settings ``weights`` and ``steering.headroom``.
+    """
+
+    pods: tuple[PodKey, ...] = ()
+    weights: dict[ResourceName, _Count] = {}  # noqa: RUF012 - msgspec copies it
+    headroom_cpus: int = 0
+    headroom_bytes: int = 0
+
+
 class State(Endpoint, frozen=True):
     """The response of ``/state``. ``cpus`` is ``None`` until the daemon has its first PodResources List.
 
@@ -235,7 +248,7 @@ class State(Endpoint, frozen=True):
     - ``prefers_closest`` is the setting ``preferClosestNUMANodes``.
 
     Older daemons omit ``packed_replicas``, ``strict``, ``age_seconds``, ``follows_cpus``, ``vendor_chooses``,
-    ``plugins``, ``prefers_closest`` and ``without_plugin``.
+    ``plugins``, ``prefers_closest``, ``spreading`` and ``without_plugin``.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -276,6 +289,7 @@ class State(Endpoint, frozen=True):
     opted_out: tuple[PodKey, ...] = ()
     unsteered: tuple[str, ...] = ()
     unbound_memory: bool = False
+    spreading: Spreading | None = None
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

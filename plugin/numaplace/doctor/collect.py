@@ -39,6 +39,7 @@ from numaplace.api.fit_labels import FitLabelsStatus
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
+from numaplace.api.state import State
 from numaplace.api.steering import Steering
 from numaplace.config.schema import Config, NriMode
 from numaplace.core.model.names import DeviceId, ResourceName
@@ -234,6 +235,7 @@ async def _daemon(client: DaemonClient) -> DaemonFact:
         await client.read(PublisherStatus),
         await client.read(ClaimsStatus),
         await client.read(FitLabelsStatus),
+        await client.read(State),
     )
 
 

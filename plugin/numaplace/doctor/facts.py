@@ -18,6 +18,7 @@ from numaplace.api.fit_labels import FitLabelsStatus
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.api.nri import NriStatus
 from numaplace.api.relay import RelayStatus
+from numaplace.api.state import State
 from numaplace.api.steering import Steering
 from numaplace.config.schema import Config
 from numaplace.core.attaching import Plugin
@@ -26,6 +27,7 @@ from numaplace.core.model.located import LocatedResources
 from numaplace.core.model.names import Amounts, DeviceId, ResourceName
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.state.balance import Balance
 from numaplace.doctor.cluster_objects import ClusterObjects
 from numaplace.metrics.parse import Sample
 
@@ -150,6 +152,7 @@ class DaemonFact:
     published: PublisherStatus | None = None
     claims: ClaimsStatus | None = None
     fit_labels: FitLabelsStatus | None = None
+    state: State | None = None
 
     def values(self, name: str) -> tuple[Sample, ...]:
         return tuple(sample for sample in self.samples if sample.name == name)
@@ -243,6 +246,8 @@ class Facts:
     topology_file_problems: tuple[str, ...] = ()
     device_info_error: str = ""
     """Why this process cannot write to ``host.deviceInfoDirectory``."""
+    balance: Balance | None = None
+    """The balance, if it may be far from the goal's. The command adds it, because it needs the simulator."""
 
     @property
     def from_configz(self) -> bool:

@@ -23,6 +23,7 @@ commands and Events:
   "fit, report, NUMASplit: constrain the claim": e2e/cluster/test_dra.py::test_the_documented_claim_keeps_gpus_together
   "fit, report: nri.mode for claimed devices":
     tests/daemon/features/pinning/test_daemon_held_devices.py::test_cpus_memory_and_vfs_follow_a_claimed_gpu
+  "report: recreate pods for the balance": tests/daemon/remedies/test_balance_remedy.py::test_recreating_the_named_pods
   "report: wait for alignment":
     tests/daemon/remedies/test_split_remedies.py::test_a_replacement_that_waits_gets_the_old_pods_devices
   "NUMASplit: evict pods": tests/daemon/remedies/test_split_remedies.py::test_evicting_the_listed_pods_makes_room
@@ -72,6 +73,8 @@ doctor's tests:
     [steering circuit-breaker-open]
   tests/daemon/remedies/test_history_remedies.py::test_steering_with_the_gate_spares_a_larger_pod:
     [steering circuit-breaker-open]
+  tests/daemon/remedies/test_balance_remedy.py::test_recreating_the_named_pods:
+    [numa pods-not-spread]
   tests/daemon/remedies/test_limit_remedies.py::test_deleting_an_oversized_pod:
     [cluster objects-dropped]
   tests/daemon/remedies/test_limit_remedies.py::test_a_restart_reads_the_pod_that_a_deleted_one_had_displaced:

@@ -2,7 +2,7 @@
 
 A container is *split* if it is on more NUMA nodes than it needs. For each split container, the report names
 the pods to evict so that it could be aligned. The report also shows the GPUs whose NIC is far away or shared
-with another GPU (``core.state.gpu_nics``).
+with another GPU (``core.state.gpu_nics``), and the nodes' balance (``balance``).
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from typing import Any
 from numaplace.api.turn import WAIT_LABEL
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet.advice import Advice, advise, claim_doubts
+from numaplace.cli.fleet.balance import Balances
 from numaplace.cli.fleet.daemons import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.fleet.figures import FleetFigures
 from numaplace.cli.fleet.fit.command import caveat_lines, pods_text
@@ -88,7 +89,8 @@ def parser() -> ArgumentParser:
         "they need, the age of their pods, and the pods to evict before such a container could be\n"
         "aligned. The kubelet never moves a running container: its pod must be recreated.\n"
         "Also shows the containers whose GPUs and NICs are further apart than necessary, or whose\n"
-        "GPUs share a NIC port with another GPU although a near port is unused. Ends with the totals:\n"
+        "GPUs share a NIC port with another GPU although a near port is unused. Under the goal\n"
+        "spread, shows each node's balance, and the fewest pods to recreate. Ends with the totals:\n"
         "GPUs with a near NIC, empty nodes, and split containers (on more NUMA nodes than needed).",
         epilog="example: numaplace report",
     )
@@ -101,11 +103,13 @@ def main(argv: Sequence[str], console: Console) -> int:
     cases: list[Case] = []
     teams: list[tuple[str, GpuNics]] = []
     failed, responded = [], 0
-    unknowns, figures = Unknowns(), FleetFigures()
+    unknowns, figures, balances = Unknowns(), FleetFigures(), Balances()
     ages: list[float] = []
-    for node in read_fleet(arguments, console):
+    fleet = read_fleet(arguments, console)
+    for node in fleet:
         cases += _cases(node)
         figures.add(node)
+        balances.add(node)
         if node.state is not None and node.view is not None:
             unknowns.add(node.name, state=node.state, view=node.view)
             teams += [(node.name, one) for one in gpu_nics(node.view.snapshot, node.view.located)]
@@ -114,6 +118,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         responded += node.state is not None
         if node.problem:
             failed.append(node)
+    balances.replay(fleet)
     faulty = [(name, one) for name, one in teams if one.far or one.sharing or one.far_nics]
     if arguments.output != "table":
         problems = [{"node": node.name, "problem": node.problem} for node in failed]
@@ -121,6 +126,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         document = {
             "containers": list(map(_document, cases)),
             "gpus": gpus,
+            "balance": balances.document(),
             "figures": figures.document(),
             "unknown": unknowns.document(),
             "problems": problems,
@@ -138,7 +144,7 @@ def main(argv: Sequence[str], console: Console) -> int:
         if any(case.needs_own_room and not case.advice.doubts for case in cases):
             caveats.append(START_LATER)
         parts += map(filled, (*caveats, *unknowns.lines()))
-        parts += [problems_text(failed), figures.text()]
+        parts += [*balances.paragraphs(colour=console.colour), problems_text(failed), figures.text()]
         if ages:
             parts.append(DATA_AGE.format(seconds=math.ceil(max(ages))))
         console.say("\n\n".join(filter(None, parts)))

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import sys
+import time
 from argparse import ArgumentParser, _ArgumentGroup
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,8 +16,10 @@ from numaplace.adapters.kubelet.config.read import USUAL_FILE
 from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser
 from numaplace.cli.health.doctor_output import as_document, as_text
 from numaplace.config.load import Loaded, load_config
+from numaplace.core.state.balance import Balance
 from numaplace.doctor.checks.table import CHECKS, examine
 from numaplace.doctor.cluster_objects import ClusterObjects, parse_cluster_objects
+from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import is_ok
 from numaplace.util.errors import InputError
 
@@ -29,6 +33,8 @@ MAX_OBJECTS_BYTES = 8 << 20
 
 The limit is needed because the command runs in the daemon's container, and shares its memory limit.
 """
+
+REPLAY_SECONDS = 10.0
 
 
 def parser() -> ArgumentParser:
@@ -84,12 +90,26 @@ def main(argv: Sequence[str], console: Console) -> int:
     )
     if objects is not None:
         facts = replace(facts, cluster_objects=objects, node_name=objects.node)
-    findings = examine(facts)
+    findings = examine(replace(facts, balance=_balance(facts)))
     if arguments.output != "table":
         console.say_result(as_document(findings), arguments.output)
     else:
         console.say(as_text(findings, colour=console.colour, verbose=arguments.verbose))
     return 0 if is_ok(findings) else 1
+
+
+def _balance(facts: Facts) -> Balance | None:
+    state = facts.daemon.state if facts.daemon else None
+    if state is None or state.spreading is None:
+        return None
+    # Only a node under the goal ``spread`` pays for the simulator's memory.
+    from numaplace.simulate.rebalancing import doubtful_balance
+
+    until_seconds = time.monotonic() + REPLAY_SECONDS
+    with suppress(ValueError, InputError):
+        if view := state.view():
+            return doubtful_balance(state, view, should_stop=lambda: time.monotonic() > until_seconds)
+    return None
 
 
 def _read_objects() -> ClusterObjects:

@@ -14,6 +14,9 @@ from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.state.snapshot import Snapshot
 
+Shares = Mapping[ResourceName, Mapping[int, float]]
+"""The percentage in use, by resource and NUMA node."""
+
 
 @dataclass(frozen=True, slots=True)
 class Measures:
@@ -48,32 +51,43 @@ def measure(
     snapshot: Snapshot, specs: Iterable[Pod], *, located: LocatedResources, rejected: int = 0
 ) -> Measures:
     """Return the measures of a node whose running pods have these specs."""
-    imbalance: dict[ResourceName, float] = {}
-    usable, used = set[int](), set[int]()
-    for resource in snapshot.resources:
-        if is_memory(resource):
-            continue
-        shares = {
-            node: 100 * usage.allocated / usage.allocatable
-            for node, usage in snapshot.per_node(resource).items()
-            if usage.allocatable
-        }
-        usable.update(shares)
-        used.update(node for node, share in shares.items() if share)
-        if len(shares) > 1 and any(shares.values()):
-            imbalance[resource] = max(shares.values()) - min(shares.values())
+    shares = used_shares(snapshot)
+    usable = {node for by_node in shares.values() for node in by_node}
+    used = {node for by_node in shares.values() for node, share in by_node.items() if share}
     teams = gpu_nics(snapshot, located)
     return Measures(
         rejected=rejected,
         split=sum(1 for _ in misaligned_containers(snapshot, kinds_of(located))),
         unpinned=sum(map(len, unpinned_containers(snapshot, specs).values())),
         empty=len(usable - used),
-        imbalance=imbalance,
+        imbalance=imbalance_of(shares),
         gpus=sum(one.gpus for one in teams),
         far=sum(one.far for one in teams),
         sharing=sum(one.sharing for one in teams),
         far_nics=sum(one.far_nics for one in teams),
     )
+
+
+def used_shares(snapshot: Snapshot) -> Shares:
+    """Return the shares of each resource except memory, on the NUMA nodes that have the resource."""
+    return {
+        resource: {
+            node: 100 * usage.allocated / usage.allocatable
+            for node, usage in snapshot.per_node(resource).items()
+            if usage.allocatable
+        }
+        for resource in snapshot.resources
+        if not is_memory(resource)
+    }
+
+
+def imbalance_of(shares: Shares) -> dict[ResourceName, float]:
+    """Return ``Measures.imbalance``. It omits a resource that is unused, or that only one NUMA node has."""
+    return {
+        resource: max(by_node.values()) - min(by_node.values())
+        for resource, by_node in shares.items()
+        if len(by_node) > 1 and any(by_node.values())
+    }
 
 
 def unpinned_containers(snapshot: Snapshot, specs: Iterable[Pod]) -> dict[PodKey, dict[str, int]]:

@@ -58,7 +58,7 @@ class MarkerNeeds:
         For example, a Guaranteed pod with 3.5 CPUs and 8 GiB needs it for ``memory``, if the kubelet's memory
         manager is static. The pod's CPUs are shared, so the kubelet does not place them.
         """
-        if pod.belongs_to_node or pod.namespace == SKIPPED_NAMESPACE:
+        if bypasses_gate(pod):
             return frozenset()
         if pod.declines_marker or MARKER in pod.effective_limits:
             return frozenset()
@@ -70,6 +70,10 @@ class MarkerNeeds:
         if all(map(is_memory, amounts)) and amounts.total() < LEAST_MEMORY_BYTES:
             return frozenset()
         return frozenset(amounts)
+
+    def is_steered(self, pod: Pod) -> bool:
+        """Return whether the pod has the marker or another steerable device, and nothing defeats that."""
+        return bool(grants_of(pod.in_order, self._node)) and self._could_be_steered(pod)
 
     def is_in_vain(self, pod: Pod) -> bool:
         """Return whether the pod has the marker, but no resource that the kubelet takes from a NUMA node.
@@ -122,6 +126,10 @@ class MarkerNeeds:
         """Return the amounts that the kubelet takes from a NUMA node; ``None`` stands for the whole pod."""
         managed = managed_part(Request.of(amounts_of(pod, container)), self._node).total
         return {name: amount for name, amount in managed.items() if is_compute(name) or name in self._located}
+
+
+def bypasses_gate(pod: Pod) -> bool:
+    return pod.belongs_to_node or pod.namespace == SKIPPED_NAMESPACE
 
 
 def is_left_to_kubelet(pod: Pod, node: KubeletModel) -> bool:

@@ -12,6 +12,7 @@ from numaplace.core.model.located import locate, packable_gpus
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.model.text import counted, listed, numbers
 from numaplace.core.prediction.merge_cost import can_pin_memory
+from numaplace.doctor.checks.balance import balance
 from numaplace.doctor.checks.numa_limits import too_many_numa_nodes
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
@@ -29,6 +30,7 @@ def numa(facts: Facts) -> Iterator[Finding]:
             yield _spread(facts, resource, devices)
     yield from _unpublished(facts)
     yield from _hugepages(facts)
+    yield from balance(facts)
 
 
 def _nodes(facts: Facts) -> Finding:

@@ -13,11 +13,11 @@ _NEGLIGIBLE = {CPU: 1, MEMORY: 1 << 20}
 
 def replayed(scenario: Scenario) -> Scenario:
     """Return the scenario with a create step for each running pod. These steps precede the original steps."""
-    arrivals = tuple(Create(_as_created(running)) for running in scenario.running)
+    arrivals = tuple(Create(as_created(running)) for running in scenario.running)
     return replace(scenario, running=(), steps=arrivals + scenario.steps)
 
 
-def _as_created(running: Running) -> Pod:
+def as_created(running: Running) -> Pod:
     """Return the pod to create for a running pod.
 
     A pod that holds exclusive CPUs or pinned memory is made Guaranteed, even if its spec is not known.

@@ -12,9 +12,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from itertools import combinations
 
-from msgspec.structs import replace
-
-from numaplace.api.state import STEERING, Container, State
+from numaplace.api.state import STEERING, State
 from numaplace.cli.fleet.unknowns import Unknowns, gaps_of
 from numaplace.core.model.located import packable_gpus
 from numaplace.core.model.names import ResourceName, Strategy
@@ -24,6 +22,7 @@ from numaplace.core.state.view import NodeView
 from numaplace.simulate.assessment import (
     NodeKind,
     ObservedNode,
+    without_claimed,
 )
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting
@@ -100,14 +99,14 @@ def steering_problems(state: State) -> list[str]:
 
 
 def add_node(group: Group, name: str, *, state: State, view: NodeView) -> None:
-    node = _observed(state, view)
+    node = ObservedNode.of(state, view)
     now = measure(view.snapshot, node.specs(), located=view.located)
     group.names.append(name)
     group.now.append(now)
     group.containers += _containers(node)
     group.whole_gpus |= bool(packable_gpus(view.located))
     if group.kind.policy and not claims_affect_placement(state):
-        replayed = _observed(state, _without_claimed(state, view))
+        replayed = ObservedNode.of(state, without_claimed(state, view))
         if _containers(replayed):
             insort(group.sample, (zlib.crc32(name.encode()), name, replayed, now))
     _add_plugins(group, state)
@@ -117,28 +116,6 @@ def add_node(group: Group, name: str, *, state: State, view: NodeView) -> None:
     if steering_problems(state):
         group.unsteered.append(name)
     group.unknowns.add(name, state=state, view=view)
-
-
-def _observed(state: State, view: NodeView) -> ObservedNode:
-    created = {(pod.namespace, pod.name): pod.created_seconds for pod in state.pods}
-    created |= {(pod.namespace, pod.name): pod.created_seconds for pod in state.unpinned}
-    unpinned = {(pod.namespace, pod.name): pod.cpus for pod in state.unpinned}
-    vendors = state.plugins.vendors if state.plugins else {}
-    return ObservedNode(view, unpinned, created, vendors, frozenset(state.opted_out))
-
-
-def _without_claimed(state: State, view: NodeView) -> NodeView:
-    """Return the view without the DRA drivers' devices, because the simulator cannot represent them."""
-    if not state.claimed:
-        return view
-
-    def stripped(container: Container) -> Container:
-        kept = (held for held in container.devices if held.resource not in state.claimed)
-        return replace(container, devices=tuple(kept))
-
-    pods = (replace(pod, containers=tuple(map(stripped, pod.containers))) for pod in state.pods)
-    devices = (one for one in state.devices if one.resource not in state.claimed)
-    return replace(state, pods=tuple(pods), devices=tuple(devices)).view() or view
 
 
 def _containers(node: ObservedNode) -> int:

@@ -1,0 +1,67 @@
+"""A node's balance under the goal ``spread``, and the rule for warning of it.
+
+The *imbalance* of a resource is the gap between the used shares of its fullest and its emptiest NUMA node, in
+percentage points (``measures.Measures.imbalance``). ``simulate.rebalancing`` computes a ``Balance``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from numaplace.core.model.names import CPU, PodKey, ResourceName
+
+FAR_PODS, FAR_CPU_POINTS, FAR_DEVICE_POINTS = 2, 50, 75
+"""A resource is far from its balance if recreating at least this many pods gains this many points.
+
+Devices get more leeway. They are few, and the strategy evens out only the mean of a pod's resources, so 6 + 2
+of 8 + 8 VFs is common on a healthy node.
+"""
+
+LOPSIDED_SHARE, LOPSIDED_PODS = 0.8, 3
+"""It is also far from it if at least this many pods gain this share of the fullest NUMA node's use.
+
+That finds small pods: eight pods with 2 CPUs on one of two NUMA nodes with 64 CPUs are only 25 points apart.
+Deletions alone seldom leave a node in either state (``tests/simulate/test_healthy_histories.py``).
+"""
+
+Percents = Mapping[ResourceName, float]
+
+
+@dataclass(frozen=True, slots=True)
+class Balance:
+    """The imbalance of each spread resource that is in use.
+
+    - ``now`` is that of the running pods, and ``fullest`` the used share of their fullest NUMA node.
+    - ``goal`` is the imbalance if the goal had placed these pods. It is empty if that is unknown.
+    - ``after`` is the imbalance once ``pods`` have been recreated, one at a time and in this order.
+    - ``problem`` is a clause that says why ``goal`` is unknown, or why new pods would not be spread now.
+    """
+
+    now: Percents
+    fullest: Percents
+    goal: Percents = field(default_factory=dict)
+    after: Percents = field(default_factory=dict)
+    pods: tuple[PodKey, ...] = ()
+    problem: str = ""
+
+    @property
+    def may_be_far(self) -> bool:
+        """Whether ``far`` could name a resource after a replay."""
+        least = {name: min(_far_points(name), LOPSIDED_SHARE * one) for name, one in self.fullest.items()}
+        return any(gap >= least[name] for name, gap in self.now.items())
+
+    @property
+    def far(self) -> tuple[ResourceName, ...]:
+        """The resources that are worth a warning. Only a gain that the named pods achieve counts."""
+        gains = {name: self.now[name] - max(goal, self.after[name]) for name, goal in self.goal.items()}
+        return tuple(
+            name
+            for name, gain in gains.items()
+            if (len(self.pods) >= FAR_PODS and gain >= _far_points(name))
+            or (len(self.pods) >= LOPSIDED_PODS and gain >= LOPSIDED_SHARE * self.fullest[name])
+        )
+
+
+def _far_points(resource: ResourceName) -> int:
+    return FAR_CPU_POINTS if resource == CPU else FAR_DEVICE_POINTS
