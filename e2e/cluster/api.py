@@ -31,7 +31,7 @@ class Api:
 
     @functools.cached_property
     def _credentials(self) -> Credentials:
-        # Read lazily, because the server writes its CA certificate only when it starts.
+        # Read lazily, because a control plane has its client before it writes its files.
         return read_credentials(self._kubeconfig)
 
     def text(self, path: str) -> str:

@@ -12,6 +12,7 @@ from pathlib import Path
 import yaml
 from cluster.api import Api, ApiError
 from cluster.builds import built
+from doubles.pki import issue, write_certificates
 from harness.process import Process
 from harness.waiters import until
 
@@ -43,8 +44,7 @@ class ControlPlane:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        # The API server generates its own certificate, and appends the signing CA to the same file.
-        self.authority = folder / "pki/apiserver.crt"
+        self.authority = folder / "ca.crt"
         self.api = Api(self.kubeconfig("admin"))
         self._commands: dict[str, list[str]] = {}
         self._running: dict[str, Process] = {}
@@ -121,14 +121,19 @@ def control_plane(
     nodes: Sequence[str],
     controller_flags: Mapping[str, object] | None = None,
     server_flags: Mapping[str, object] | None = None,
+    trusts_root: bool = False,
 ) -> Iterator[ControlPlane]:
     """Run a control plane for nodes of these names until the block ends.
 
     ``controller_flags`` and ``server_flags`` are further flags of the controller manager and the API server.
     Their names are written with underscores.
+
+    The cluster's CA is an intermediate one, and clients get only that. With ``trusts_root``, they also get
+    its root, which numaplace needs up to 0.11.0.
     """
     folder.mkdir(parents=True)
     plane = ControlPlane(folder)
+    _write_certificates(plane, trusts_root=trusts_root)
     _write_credentials(plane, nodes)
     try:
         _start_servers(plane, binaries, etcd, server_flags or {})
@@ -143,10 +148,17 @@ def control_plane(
         plane.kill()
 
 
-def webhook_control_plane(scratch: Path, nodes: Sequence[str]) -> AbstractContextManager[ControlPlane]:
+def webhook_control_plane(
+    scratch: Path, nodes: Sequence[str], *, trusts_root: bool = False
+) -> AbstractContextManager[ControlPlane]:
     """Return the control plane that run.sh has built, set up to call the gate's webhook."""
     return control_plane(
-        built("controlplane"), built("etcd"), scratch / "plane", nodes=nodes, server_flags=WEBHOOK_FLAGS
+        built("controlplane"),
+        built("etcd"),
+        scratch / "plane",
+        nodes=nodes,
+        server_flags=WEBHOOK_FLAGS,
+        trusts_root=trusts_root,
     )
 
 
@@ -165,7 +177,8 @@ def _start_servers(plane: ControlPlane, binaries: Path, etcd: Path, flags: Mappi
         etcd_servers=_ETCD,
         advertise_address=ADDRESS,
         secure_port=443,
-        cert_dir=folder / "pki",
+        tls_cert_file=folder / "apiserver.crt",
+        tls_private_key_file=folder / "apiserver.key",
         token_auth_file=folder / "tokens.csv",
         authorization_mode="Node,RBAC",
         service_cluster_ip_range="10.96.0.0/24",
@@ -194,6 +207,16 @@ def _start_controllers(plane: ControlPlane, binaries: Path, flags: Mapping[str, 
         **flags,
     )
     plane.run(binaries / "kube-scheduler", kubeconfig=plane.kubeconfig("scheduler"), **common)
+
+
+def _write_certificates(plane: ControlPlane, *, trusts_root: bool) -> None:
+    root = issue("company")
+    authority = issue("kubernetes", root)
+    hosts = (ADDRESS, SERVICE_ADDRESS, "127.0.0.1", "localhost", "kubernetes.default.svc")
+    server = issue(_API_SERVER, authority, hosts=hosts)
+    write_certificates(plane.authority, authority, *([root] if trusts_root else []))
+    write_certificates(plane.folder / "apiserver.crt", server)
+    server.write_key(plane.folder / "apiserver.key")
 
 
 def _write_credentials(plane: ControlPlane, nodes: Sequence[str]) -> None:

@@ -17,6 +17,7 @@ from cluster.anycluster import IMAGE, Cluster
 from cluster.api import Json
 from cluster.builds import built
 from cluster.controlplane import webhook_control_plane
+from cluster.dual_stack import add_ipv6
 from cluster.fit_chart import fit_labels
 from cluster.kubelet import DEVICE_PLUGINS, STATE, WEBHOOK_AUTHORIZATION
 from cluster.large_node import TOPOLOGY, LargeNode, large_node
@@ -189,19 +190,30 @@ def _daemon_set(operator: Operator, devices: Sequence[Device], host_directory: P
 
 
 @contextlib.contextmanager
-def fresh_cluster(scratch: Path, *, topology: SimulatedTopology = TOPOLOGY) -> Iterator[Fresh]:
-    """Run the cluster until the block ends. Kubelets authorize by webhook, and the second is older."""
+def fresh_cluster(
+    scratch: Path,
+    *,
+    topology: SimulatedTopology = TOPOLOGY,
+    dual_stack: bool = False,
+    trusts_root: bool = False,
+) -> Iterator[Fresh]:
+    """Run the cluster until the block ends. Kubelets authorize by webhook, and the second is older.
+
+    With ``dual_stack``, the first node's pods have IPv4 first, and the second's IPv6. ``trusts_root`` is as
+    for ``control_plane``.
+    """
     with contextlib.ExitStack() as stack:
-        plane = stack.enter_context(webhook_control_plane(scratch, ("n1", "n2")))
+        plane = stack.enter_context(webhook_control_plane(scratch, ("n1", "n2"), trusts_root=trusts_root))
         large = [
             stack.enter_context(
                 large_node("containerd", scratch, number=number, kubelet=kubelet, topology=topology)
             )
             for number, kubelet in enumerate(("KUBELET", "OLDER_KUBELET"), 1)
         ]
+        flags = [add_ipv6(node.space, first=node is large[1]) if dual_stack else {} for node in large]
         nodes = tuple(
-            join(stack, node.space, node.runtime, plane=plane, settings=WEBHOOK_AUTHORIZATION)
-            for node in large
+            join(stack, node.space, node.runtime, plane=plane, settings=WEBHOOK_AUTHORIZATION | more)
+            for node, more in zip(large, flags, strict=True)
         )
         cluster = Cluster(plane.api, plane.kubeconfig("admin"), nodes, plane.api_server_away)
         site = Site(cluster, helm=built("helm"), kubectl=built("kubectl"), folder=scratch)

@@ -106,12 +106,12 @@ class Kubelet:
         file = {key: value for key, value in self._settings.items() if not key.startswith("--")}
         self._space.outside(Path(KUBELET_CONFIGURATION)).write_text(yaml.safe_dump(file))
         flags = {
+            "--node-ip": self._space.spec.address,
             **{key: value for key, value in self._settings.items() if key not in file},
             "--config": KUBELET_CONFIGURATION,
             "--root-dir": STATE,
             "--cert-dir": self._log.parent / "pki",
             "--hostname-override": name,
-            "--node-ip": self._space.spec.address,
             "--v": 3,
         }
         if self._plane is not None:

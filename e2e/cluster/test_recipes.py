@@ -1,21 +1,37 @@
-"""The manual's smaller recipes, word for word, each on top of the README's installation."""
+"""The manual's smaller recipes, word for word, each on top of the README's installation.
+
+The nodes are dual-stack, and differ in their first address family.
+"""
 
 from __future__ import annotations
 
 import json
+import re
+from collections import Counter
+from collections.abc import Iterator
 
 import pytest
-from cluster.fresh import GPU_OPERATOR, Fresh
+import yaml
+from cluster.builds import built
+from cluster.fresh import GPU_OPERATOR, Fresh, fresh_cluster
 from cluster.manual import Section, add_values, wait_until_attached
-from cluster.testsite import merged
+from cluster.shell import REPOSITORY
+from cluster.testsite import DAEMON_PODS, NodeSite, merged
 from harness.hardware import NVIDIA
 from harness.pods import Pod
 from harness.waiters import until
+from numaplace.core.model.names import MARKER
 
 UPGRADE = "helm upgrade numaplace charts/numaplace --namespace numaplace --values values.yaml"
 PODS = "/api/v1/namespaces/default/pods"
 
 pytestmark = pytest.mark.timeout(600)
+
+
+@pytest.fixture(scope="module")
+def fresh_session() -> Iterator[Fresh]:
+    with fresh_cluster(built("scratch"), dual_stack=True) as cluster:
+        yield cluster
 
 
 def install(fresh: Fresh, *more_values: dict[str, object]) -> None:
@@ -98,3 +114,72 @@ def test_a_pool_with_its_own_strategy_and_a_pod_that_waits(fresh: Fresh) -> None
     fresh.shell("kubectl wait --for=condition=Ready pod/patient --timeout=2m")
     assert len(fresh.numa_nodes("patient")) == 1
     fresh.shell(f"kubectl label node {node.name} example.com/pool-")
+
+
+def gate_pods(fresh: Fresh) -> list[dict]:
+    return fresh.site.api.items(f"{DAEMON_PODS}?labelSelector=app.kubernetes.io/name%3Dnumaplace-gate")
+
+
+def answered_probes(node: NodeSite) -> float:
+    return sum(n for name, n in node.metrics(node.metrics_url()).items() if 'outcome="checked"' in name)
+
+
+def test_daemons_accept_the_gate_and_each_other_in_both_address_families(fresh: Fresh) -> None:
+    fresh.shell(f"kubectl label node {fresh.site.other.name} numaplace.io/enabled=true")
+    install(fresh)
+    assert ["[" in node.metrics_url() for node in fresh.site.nodes] == [False, True]
+    assert [len(one["status"]["podIPs"]) for one in gate_pods(fresh)] == [2, 2]
+    for node in fresh.site.nodes:
+        # After a response, a replica does not probe that daemon again for five minutes.
+        until(lambda node=node: answered_probes(node) >= 2, f"{node.name} to accept both replicas")
+    assert "kubectl exec instead" not in fresh.shell("kubectl numaplace assess").err
+
+
+@pytest.fixture
+def only_worker(fresh: Fresh) -> Iterator[NodeSite]:
+    """The first node, with an aligning policy. The second has the taint of a control plane."""
+    node, taint = fresh.site.node, "node-role.kubernetes.io/control-plane:NoSchedule"
+    settings = {
+        "topologyManagerPolicy": "single-numa-node",
+        "cpuManagerPolicy": "static",
+        "reservedSystemCPUs": "0,8",
+    }
+    fresh.shell(f"kubectl taint node {fresh.site.other.name} {taint}")
+    with node.kubelet_with(settings):
+        yield node
+        fresh.site.both.clear()
+    fresh.shell(f"kubectl taint node {fresh.site.other.name} {taint}- && kubectl uncordon {node.name}")
+
+
+@pytest.mark.parametrize("by", ["the manual", "a tool"])
+def test_the_only_worker_is_drained_and_its_pods_return_spread(
+    fresh: Fresh, only_worker: NodeSite, by: str
+) -> None:
+    """The kubelet alone would put all six replicas on NUMA node 0."""
+    node, page = only_worker, "docs/steering.md"
+
+    def balance() -> Counter[int]:
+        return Counter(numa for pod in node.running_pods_of("db") for numa in fresh.numa_nodes(pod))
+
+    fresh.shell("cp docs/examples/values.yaml .")
+    add_values(fresh, {"goal": "spread"})
+    if by == "a tool":
+        row = re.search(r"`(.*)` to `gate.tolerations`", (REPOSITORY / "docs/install.md").read_text())
+        add_values(fresh, {"gate": {"tolerations": [yaml.safe_load(row[1])]}})
+    Section(fresh, page, "Install numaplace").run()
+    assert [one["spec"]["nodeName"] for one in gate_pods(fresh)] == [node.name] * 2
+    node.deploy("db", {"cpu": 1, "memory": "64Mi", MARKER: 1}, replicas=6)
+    assert balance() == {0: 3, 1: 3}
+
+    if by == "a tool":
+        fresh.shell(f"kubectl drain {node.name} --ignore-daemonsets --delete-emptydir-data --timeout=3m")
+    else:
+        Section(fresh, page, "Drain the node").run()
+    assert not node.running_pods_of("db")
+    with node.kubelet_with({"topologyManagerScope": "pod"}):
+        doctor = f"kubectl numaplace doctor {node.name} || true"
+        until(lambda: "no problem found" in fresh.shell(doctor).out, "doctor", limit_seconds=120)
+        Section(fresh, page, "Configure the kubelet").run()
+        node.wait_scaled("db", 6)
+        assert (balance(), node.refused_pods_of("db")) == ({0: 3, 1: 3}, {})
+        fresh.site.both.clear()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -13,7 +13,7 @@ import pytest
 import yaml
 from cluster.anycluster import IMAGE_REPOSITORY as BUILT_REPOSITORY
 from cluster.builds import built
-from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh
+from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, RELAY, SRIOV_OPERATOR, Fresh, fresh_cluster
 from cluster.large_node import ALL
 from cluster.manual import wait_until_attached
 from cluster.pod_stream import ADMITTED, PODS_AT_ONCE, stream_of_pods, wait_for_new_pod
@@ -43,6 +43,13 @@ NO_MARKER = (
     "Pod was rejected: Allocate failed due to no healthy devices present; "
     f"cannot allocate unhealthy devices {MARKER}, which is unexpected"
 )
+
+
+@pytest.fixture(scope="module")
+def fresh_session() -> Iterator[Fresh]:
+    """Releases up to 0.11.0 cannot verify an intermediate CA without its root."""
+    with fresh_cluster(built("scratch"), trusts_root=True) as cluster:
+        yield cluster
 
 
 def install(fresh: Fresh, release: str, config: dict[str, object], *, tag: str = "", **more: object) -> None:

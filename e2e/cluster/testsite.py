@@ -103,7 +103,8 @@ class NodeSite(ClusterNodes):
     def metrics_url(self) -> str:
         """Return the metrics URL of the current daemon pod."""
         (pod,) = self._daemon_pods()
-        return f"http://{pod['status']['podIP']}:{_METRICS_PORT}/metrics"
+        address = pod["status"]["podIP"]
+        return f"http://{f'[{address}]' if ':' in address else address}:{_METRICS_PORT}/metrics"
 
     def metrics(self, url: str) -> dict[str, float]:
         """Return the daemon's metrics by series. This works without the API server."""
