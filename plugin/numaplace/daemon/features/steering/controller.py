@@ -258,6 +258,9 @@ class SteeringController:
             self._wake.clear()
             return
         suspended = self.suspension.update(settings)
+        if self.suspension.is_about_to_end(settings):
+            # Bindings are waiting, and the kubelet admits pods without devices without a call.
+            self.quiescence.expect()
         if suspended is None:
             await self.mode.at_rest()
         elif suspended != self.mode.decided or self.publisher.withheld:

@@ -102,12 +102,11 @@ class Suspension:
     def is_about_to_end(self, settings: Settings) -> bool:
         """Return whether steering is suspended only because the daemon or the kubelet has just started.
 
-        That suspension is short: steering waits for the kubelet's configuration and for PodResources Lists.
+        That suspension is short: steering waits for the kubelet's configuration, and until a PodResources
+        List has the pods that the kubelet gets from the API server about a second after its start.
         """
-        if not settings.on or self._context.clock() - self._began_at >= self._context.times.start_seconds:
-            return False
-        usual = refused(Reason.KUBELET_STARTED), refused(Reason.STATE_UNKNOWN, TransientCause.NO_LIST)
-        return self.why(settings) in usual
+        is_recent = self._context.clock() - self._began_at < self._context.times.start_seconds
+        return settings.on and is_recent and self.awaits_kubelet(settings)
 
     def awaits_kubelet(self, settings: Settings) -> bool:
         """Return whether steering waits for the kubelet's first Lists, however long it has done so."""
