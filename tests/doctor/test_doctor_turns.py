@@ -47,6 +47,9 @@ async def test_the_daemon_s_counts_are_judged(patient):
     assert said(forbidden=4) == {}, "two gate pods probe twice before the API server shows them as running"
     assert "turns-forbidden" in said(forbidden=5)
     assert said(requests=1, forbidden=5) == {}
+    assert said(requests=9, forbidden=8, forbidden_clients={"10.0.0.1": 4, "10.0.0.2": 4}) == {}
+    one_replica = said(requests=9, forbidden=6, forbidden_clients={"10.0.0.1": 1, "10.0.0.2": 5})
+    assert one_replica["turns-forbidden"].endswith(", lately from 10.0.0.2")
     assert "unannounced-pods" in said(unannounced=3)
     assert "turns-overdue" in said(requests=3, overdue=3)
     assert said(denied_pods=("team/wide",)) == {"pods-denied": "team/wide"}

@@ -107,6 +107,7 @@ class GateUse(Record, frozen=True):
 
     - ``requests`` counts the gate's ``POST /turn`` requests since the daemon started.
     - ``forbidden`` counts such requests from clients other than the gate.
+    - ``forbidden_clients`` counts those that have come in a row from each address that is still calling.
     - ``unannounced`` counts consecutive Allocate calls for pods that the gate did not announce.
     - ``overdue`` counts consecutive announced pods that were not admitted in time.
     - ``marked_init_containers`` names the pods with a limit for the marker in an ordinary init container.
@@ -134,6 +135,7 @@ class GateUse(Record, frozen=True):
     unsteered: tuple[UnsteeredPods, ...] = ()
     zero_limits: tuple[str, ...] = ()
     marked_in_vain: tuple[str, ...] = ()
+    forbidden_clients: dict[str, int] = {}  # noqa: RUF012
 
 
 class Steering(Endpoint, frozen=True, omit_defaults=True):

@@ -22,6 +22,7 @@ from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import MARKER
 from numaplace.core.steering.turn import MAX_CONTAINERS
 from numaplace.core.topology_manager.options import PolicyName
+from numaplace.daemon.feature_table import STEERING
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.run import simulate
 from personas import SRIOV, Persona
@@ -384,6 +385,10 @@ async def test_bad_requests_start_no_turn(root):
         assert await bind(site, served, spec("p")) == [0]
 
 
+def forbidden_clients(served):
+    return served.node.features[STEERING].endpoints()["/steering"]()().gate.forbidden_clients
+
+
 async def test_only_the_gate_may_call_and_only_if_there_is_one(root, api, monkeypatch):
     site = gpu_site(root)
     async with site.kubelet, site.serving(http=http_anywhere()) as served:
@@ -393,9 +398,11 @@ async def test_only_the_gate_may_call_and_only_if_there_is_one(root, api, monkey
     api.objects.by_path["/api/v1/namespaces/infra/pods"] = {"items": [gate]}
     async with gated(site, env=env_of(site, api)) as served:
         assert (await post(served, request(spec("p"))))[0] == 403
+        assert forbidden_clients(served) == {"127.0.0.1": 1}
         gate["status"]["podIP"] = "127.0.0.1"
         served.clock.skip(1)
         assert (await turn(served, spec("p")))["verdict"] == "allow"
+        assert forbidden_clients(served) == {}
 
 
 async def test_the_state_shows_a_working_gate_as_assess_expects_it(root):
