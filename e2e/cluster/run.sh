@@ -52,6 +52,7 @@ declare -A needs=(
     [test_guest.py]="kubelet pause etcd containerd controlplane helm multus image guest"
     [test_first_pod.py]="kubelet pause containerd"
     [test_kubelet_change.py]="$gated older_kubelet"
+    [test_kubelet_steps.py]="$gated older_kubelet"
     [test_kubectl.py]="$site shellcheck"
     [test_nri_recipe.py]=$site
     [test_offline.py]="kind helm shellcheck"

@@ -56,7 +56,7 @@ def rejected_by_the_check(cluster: StoryCluster, worker: Worker, change: Setting
     """Take step 1."""
     page = Commands(cluster.shell, PAGE, "Steps", {"worker-1": worker.name, EXAMPLE: json.dumps(change)})
     output = page.next_output()
-    assert re.search(r"of 1 pods? admitted", output)
+    assert "of 2 pods admitted" in output, "the test's pod and the daemon's"
     return re.findall(r"(?m)^ *\d+ +(?:default/)?([a-z]+)-\S+ +\S+ +no$", output)
 
 
