@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from unittest.mock import Mock
 
 import pytest
 from allocation_node import GI, GPU, allocator, container, gpus, pod
@@ -101,3 +102,26 @@ def test_a_plan_without_explanation_is_the_same(policy, strategy):
             if number % 6
             else set()
         )
+
+
+def test_cpus_beyond_a_gpus_numa_node_leave_those_beside_other_gpus():
+    node, held = allocator(3, strategy=Strategy.MOST_ALLOCATED), {"main": {GPU: frozenset({"gpu-0-0"})}}
+    planned = plan(node, EMPTY, pod("a", cpu=10, gpu=1), devices=gpus("gpu-0-0"), held=held)
+    assert node.mask_of_cpus(planned.containers["main"].holding.cpu_bits) == 0b101
+
+
+def test_a_home_that_is_too_small_is_filled_first_and_gets_the_fewest_other_numa_nodes():
+    node = allocator(3, strategy=Strategy.MOST_ALLOCATED)
+    ledger = plan(node, EMPTY, pod("filler", cpu=5)).ledger
+    cpus = plan(node, ledger, pod("a", cpu=12), home=0b100).containers["main"].holding.cpus
+    assert [len(cpus & node.topology.cpus[numa]) for numa in range(3)] == [0, 5, 7]
+
+
+@pytest.mark.parametrize("unbound", [False, True])
+def test_a_pod_without_an_aligned_place_needs_no_merge_of_all_hints(monkeypatch, unbound):
+    """That merge intersects a million pairs of masks on 10 NUMA nodes."""
+    monkeypatch.setattr("numaplace.core.topology_manager.policy.fast_merge", Mock(side_effect=AssertionError))
+    node = allocator(10, max_numa_nodes=10, unbound_memory=unbound, strategy=Strategy.MOST_ALLOCATED)
+    planned = plan(node, EMPTY, pod("a", cpu=20, memory=150, gpu=2), devices=gpus(nodes=10), explain=False)
+    main = planned.containers["main"]
+    assert (main.affinity.bit_count(), len(main.holding.memory_nodes)) == (3 if unbound else 5, 5)

@@ -24,6 +24,10 @@ SCORES = (
 WITHOUT_CPUS = (
     "Unlike KEP-6007, numaplace steers to no NUMA node without CPUs: its memory is slow, or belongs to a GPU."
 )
+FEWEST = (
+    "No place is aligned. Unlike the Topology Manager, numaplace takes the fewest NUMA nodes that have\n"
+    "room, and then the fewest sockets. Memory that is not bound only breaks ties."
+)
 
 _WINS = {
     Rule.NO_CANDIDATE: "no set of NUMA nodes satisfies every resource",
@@ -46,6 +50,7 @@ _LOSES = {
     Rule.NARROWEST: "more NUMA nodes",
     Rule.CLOSEST: "more distant NUMA nodes",
     Rule.SCORE: "score",
+    Rule.BEST_FIT: "a worse fit",
     Rule.LOWEST_ID: "higher ids",
     Rule.WITHOUT_CPUS: "a NUMA node without CPUs",
 }
@@ -63,11 +68,12 @@ def decision_text(actual: DecisionView, policy: PolicyName, *, colour: bool) -> 
     subject = f"Container {decision.container}" if decision.container else "All containers together"
     requested = request_text({**decision.needs, **decision.unheard}.items())
     lines = [f"{subject}: {requested or 'no request that depends on NUMA nodes'}"]
+    if decision.by_fewest:
+        lines.append(FEWEST)
     if decision.unheard:
         names = ", ".join(decision.unheard)
-        lines.append(
-            f"No set of NUMA nodes can provide that much {names}: the Topology Manager decides without it."
-        )
+        effect = "" if decision.by_fewest else ": the Topology Manager decides without it"
+        lines.append(f"No set of NUMA nodes can provide that much {names}{effect}.")
     if decision.indifferent:
         lines.append(f"No topology, so any NUMA node fits: {', '.join(decision.indifferent)}")
     if len(decision.needs) > len(decision.indifferent):
@@ -91,7 +97,7 @@ def _mask_table(decision: DecisionView, policy: PolicyName, *, actual: DecisionV
         rows.append(["", *(f"weight {decision.options.weights.of(one)}" for one in resources), "", ""])
     is_single = policy is PolicyName.SINGLE_NUMA_NODE
     masks = [one for one in decision.masks if width(one.mask) == 1 or not is_single]
-    shown = _shown(masks, has_preferred=decision.hint.preferred)
+    shown = _shown(masks, has_preferred=decision.hint.preferred or decision.by_fewest)
     for mask in shown:
         score = str(mask.merged.score or NOTHING) if mask.merged and _competes(mask, decision) else NOTHING
         cells = [_cell(mask, resource, scored=scored) for resource in resources]

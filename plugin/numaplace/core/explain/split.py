@@ -15,15 +15,19 @@ from collections.abc import Collection
 from itertools import combinations
 
 from numaplace.core.explain.remedies import CLAIM_REMEDY
-from numaplace.core.model.mask import mask_of, union_of, width
-from numaplace.core.model.names import CPU, ResourceName, is_memory
+from numaplace.core.model.located import kinds_of
+from numaplace.core.model.mask import is_subset, mask_of, nodes_of, union_of, width
+from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_memory
 from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.model.text import listed
 from numaplace.core.placement.text import numa_text
+from numaplace.core.state.first_touch import used_without
 from numaplace.core.state.misaligned import Misaligned, amounts_with_topology
 from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.state.view import NodeView
 
 MAX_NODES_SHOWN = 8
+MAKE_ROOM = "recreate the pod on another node, or after other pods have left"
 
 
 def split_text(
@@ -32,28 +36,36 @@ def split_text(
     *,
     ours: Collection[ResourceName],
     claimed: Collection[ResourceName] = (),
+    view: NodeView | None = None,
 ) -> str:
     """Return the cause and the remedy.
 
     ``ours`` lists the resources that numaplace assigns, which may include CPUs. ``claimed`` lists the
-    resources that come from DRA claims.
+    resources that come from DRA claims. ``view`` is needed if numaplace assigns the memory.
     """
     if scattered := _split_alone(split, snapshot, claimed):
         return f"Cause: the scheduler has chosen its {listed(scattered)} through DRA. Remedy: {CLAIM_REMEDY}"
-    room = _Room(split, snapshot)
+    room = _Room(split, snapshot, view)
     # This list stays short enough, because ``core.state.misaligned`` has already iterated over the same sets
     # of NUMA nodes, and limits their number.
     masks = list(map(mask_of, combinations(snapshot.topology.nodes, split.needed)))
-    fitting = next((mask for mask in masks if all(room.fits(name, mask) for name in room.amounts)), None)
-    if fitting is None:
+    with_room = [mask for mask in masks if all(room.fits(name, mask) for name in room.amounts)]
+    if not with_room:
         short = [name for name in sorted(room.amounts) if not all(room.fits(name, mask) for mask in masks)]
         subject = "no NUMA node has" if split.needed == 1 else f"no {split.needed} NUMA nodes have"
         return (
             f"Cause: {subject} room for it (free without it: {'; '.join(map(room.text, short))}). "
-            "Remedy: recreate the pod on another node, or after other pods have left; kubectl numaplace "
-            "report lists the pods to evict"
+            f"Remedy: {MAKE_ROOM}; kubectl numaplace report lists the pods to evict"
         )
-    cause = f"Cause: there is room on {numa_text(fitting)}, but"
+    if view is not None and view.unbound_memory:
+        narrowest = room.narrowest_without_memory(most=split.needed)
+        with_room = [mask for mask in with_room if any(is_subset(one, mask) for one in narrowest)]
+    if not with_room:
+        return (
+            "Cause: its CPUs, devices and hugepages get as few NUMA nodes as possible, and too little "
+            f"memory is free beside those (free without it: {room.text(MEMORY)}). Remedy: {MAKE_ROOM}"
+        )
+    cause = f"Cause: there is room on {numa_text(with_room[0])}, but"
     devices = sorted(name for name in room.amounts if name != CPU and not is_memory(name))
     if foreign := [name for name in devices if name not in ours]:
         return (
@@ -89,15 +101,28 @@ def _split_alone(
 class _Room:
     """The amounts that would be free without the container."""
 
-    def __init__(self, split: Misaligned, snapshot: Snapshot) -> None:
+    def __init__(self, split: Misaligned, snapshot: Snapshot, view: NodeView | None) -> None:
         self.amounts = amounts_with_topology(snapshot, split.container)
         self._snapshot = snapshot
         self._own = Counter[tuple[ResourceName, int]]()
         for name, mask, amount in snapshot.held(split.container):
             self._own[name, mask] += amount
+        self._others_memory = None
+        if view is not None and view.nri:
+            kinds = kinds_of(view.located)
+            self._others_memory = used_without(snapshot, kinds, pod=split.pod.key, name=split.container.name)
 
     def fits(self, resource: ResourceName, mask: int) -> bool:
         return self._free(resource, mask) >= self.amounts[resource]
+
+    def narrowest_without_memory(self, *, most: int) -> list[int]:
+        """Return the sets that ``core.pinning.fewest`` compares if the ordinary memory is not bound."""
+        names = self.amounts.keys() - {MEMORY}
+        for size in range(1, most + 1):
+            masks = map(mask_of, combinations(self._snapshot.topology.nodes, size))
+            if found := [mask for mask in masks if all(self.fits(name, mask) for name in names)]:
+                return found
+        return []
 
     def text(self, resource: ResourceName) -> str:
         """Return the free amounts as text, such as ``nvidia.com/gpu 1 on NUMA 0, 1 on NUMA 1``."""
@@ -108,6 +133,9 @@ class _Room:
 
     def _free(self, resource: ResourceName, mask: int) -> int:
         usage = self._snapshot.usage(resource, mask)
+        if self._others_memory is not None and is_memory(resource):
+            used = sum(self._others_memory[resource, node] for node in nodes_of(mask))
+            return max(usage.allocatable - used, 0)
         own = sum(amount for (name, nodes), amount in self._own.items() if name == resource and nodes & mask)
         # The kubelet does not report how a block of memory is divided among its NUMA nodes.
         return min(usage.free + own, usage.allocatable)

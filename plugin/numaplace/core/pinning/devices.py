@@ -195,3 +195,15 @@ class PlannedDevices(DeviceProvider):
 
 def _nodes(known: ResourceDevices, ids: Collection[DeviceId]) -> dict[DeviceId, tuple[int, ...]]:
     return {id_: known.devices[id_].nodes if id_ in known.devices else () for id_ in ids}
+
+
+def leading_masks(devices: Devices, held: IdsByResource) -> list[int]:
+    """Return the NUMA mask of each of a container's GPUs, or of all its devices if it has no GPU."""
+    masks = {
+        name: list(map(mask_of, _nodes(devices[name], ids).values()))
+        for name, ids in held.items()
+        if name in devices
+    }
+    located = [name for name in masks if any(masks[name])]
+    leading = leading_resources(located, {name: devices[name].kind for name in located})
+    return [mask for name in leading for mask in masks[name]]

@@ -33,6 +33,8 @@ class Holding:
     - ``foreign`` is true if another component has set the CPUs. numaplace neither changes them, nor assigns
       them to another container.
     - ``beside_mask`` has the NUMA nodes of its devices, if it runs only on the shared CPUs there.
+    - ``unbound`` is true if ``memory`` only counts despite ``nri.memory: true``. For example, the container
+      is older than that setting, or its pod is Burstable.
     """
 
     cpu_bits: int = 0
@@ -40,6 +42,7 @@ class Holding:
     created: bool = False
     foreign: bool = False
     beside_mask: int = 0
+    unbound: bool = False
 
     @property
     def cpus(self) -> frozenset[int]:
@@ -163,4 +166,4 @@ def _cpus_by_node(allocator: Allocator, holding: Holding) -> Mapping[int, int]:
 
 def bound_nodes(allocator: Allocator, holding: Holding) -> tuple[int, ...]:
     """Return the NUMA nodes for ``cpuset.mems``; empty if the container's memory may come from any."""
-    return () if allocator.settings.unbound_memory else holding.memory_nodes
+    return () if allocator.settings.unbound_memory or holding.unbound else holding.memory_nodes

@@ -22,11 +22,14 @@ from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.memory.requests import is_placed
 from numaplace.core.managers.memory.static import StaticMemoryPolicy
 from numaplace.core.model.mask import is_subset, mask_of, union_of, width
+from numaplace.core.model.names import CPU
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.pinning.allocator import Allocator
-from numaplace.core.pinning.devices import Devices, HeldDevices
-from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state
+from numaplace.core.pinning.devices import Devices, HeldDevices, leading_masks
+from numaplace.core.pinning.ledger import Holding, Ledger, bound_nodes, cpu_state
+from numaplace.core.pinning.memory import counted_requests, with_memory_beside_cpus
 from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan
+from numaplace.core.pinning.shared import shared_beside
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.util.deadline import Interrupt, never
 from numaplace.util.errors import AllocationError
@@ -93,6 +96,40 @@ def reserve(
     if any(is_pinned(allocator, pod, candidate) for candidate in pod.in_order):
         return planned
     return replace(planned, ledger=ledger)
+
+
+def counts_only_hugepages(allocator: Allocator, pod: Pod) -> bool:
+    """Return whether the pod has hugepages that count, although none of its containers is pinned."""
+    counts = isinstance(allocator.memory, StaticMemoryPolicy) and not is_placed(pod)
+    return counts and any(counted_requests(pod, container) for container in pod.in_order)
+
+
+def reserve_hugepages(
+    allocator: Allocator,
+    ledger: Ledger,
+    pod: Pod,
+    *,
+    devices: Devices,
+    held: HeldDevices,
+    expected: Mapping[str, int],
+    at_seconds: float,
+) -> Ledger:
+    """Count such a pod's hugepages beside its devices, before its containers are created.
+
+    Otherwise the next pod of a burst would get its devices where these hugepages still seem free.
+    ``expected`` has the NUMA mask of a container that is about to get its first devices.
+    """
+    ledger = _without_reservation(ledger, pod)
+    for container in pod.in_order:
+        key, name = (pod.uid, container.name), container.name
+        masks = leading_masks(devices, held.get(name, {})) or [expected.get(name, 0)]
+        if any(masks) and container.kind is not ContainerKind.INIT:
+            beside = shared_beside(allocator, ledger, {key: (masks, container.requests.get(CPU, 0))})
+            ledger = with_memory_beside_cpus(
+                allocator, ledger, pod, container, beside_bits=beside.get(key, 0)
+            )
+    holdings = ledger.of_pod(pod.uid)
+    return ledger.with_pod(pod.uid, holdings, planned_at_seconds=at_seconds) if holdings else ledger
 
 
 def _with_init_devices(
@@ -225,7 +262,8 @@ def rerun_init(
         return ledger.without([(pod.uid, name) for name in idle])
     borrowed = allocator.cpu.choose(CpuState(), wanted, None, reusable=bits)
     memory = tuple(replace(block, size_bytes=0) for holding in holdings for block in holding.memory)
-    return ledger.with_holding((pod.uid, container), Holding(borrowed, memory, created=True))
+    unbound = any(holding.unbound for holding in holdings)
+    return ledger.with_holding((pod.uid, container), Holding(borrowed, memory, created=True, unbound=unbound))
 
 
 def without_finished(
@@ -267,7 +305,7 @@ def _home(allocator: Allocator, ledger: Ledger, pod: Pod, *, devices: Devices, h
     if allocator.settings.scope is not Scope.POD:
         return 0
     own = [holding for holding in ledger.of_pod(pod.uid).values() if not holding.foreign]
-    if mask := union_of(allocator.mask_of_cpus(one.cpu_bits) | mask_of(one.memory_nodes) for one in own):
+    if mask := union_of(_settled_on(allocator, one) for one in own):
         return mask
     unknown = held.keys() - {container.name for container in pod.in_order}
     return union_of(
@@ -277,6 +315,12 @@ def _home(allocator: Allocator, ledger: Ledger, pod: Pod, *, devices: Devices, h
         for id_ in ids
         if resource in devices and (device := devices[resource].devices.get(id_))
     )
+
+
+def _settled_on(allocator: Allocator, holding: Holding) -> int:
+    """Return the NUMA nodes of a holding, without those to which its unbound memory has only spilled."""
+    mask = allocator.mask_of_cpus(holding.cpu_bits) | mask_of(bound_nodes(allocator, holding))
+    return mask or holding.beside_mask or mask_of(holding.memory_nodes)
 
 
 def _without(pod: Pod, names: Collection[str]) -> Pod:

@@ -2,8 +2,8 @@
 
 The *leading* devices are the container's GPUs, or all its devices if it has no GPU. The CPUs are divided
 among these devices, and each device's share comes from that device's NUMA node. If those NUMA nodes have too
-few free CPUs, the missing CPUs come from the nearest other NUMA nodes. numaplace's port of the kubelet's
-CPU manager (``core.managers``) then chooses the CPUs within each NUMA node.
+few free CPUs, the missing CPUs come from the nearest other NUMA nodes of the plan's affinity. numaplace's
+port of the kubelet's CPU manager (``core.managers``) then chooses the CPUs within each NUMA node.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from dataclasses import replace
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.kubelet import StatefulProvider
+from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import PlannedDevices
@@ -34,25 +35,37 @@ def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
 
 
 class NearCpus(StatefulProvider[CpuState]):
-    """The CPU manager for ``core.pinning.plan``. It divides a container's CPUs among its leading devices."""
+    """The CPU manager for ``core.pinning.plan``. It divides a container's CPUs among its leading devices.
 
-    def __init__(self, allocator: Allocator, devices: PlannedDevices) -> None:
+    If the pod's ``home`` (see ``plan``) is too small, its NUMA nodes lead a container without devices.
+    """
+
+    def __init__(self, allocator: Allocator, devices: PlannedDevices | None, *, home: int) -> None:
         super().__init__(allocator.cpu)
-        self._allocator, self._devices = allocator, devices
+        self._allocator, self._devices, self._home = allocator, devices, home
+
+    def _leaders(self, container: Container, affinity: Hint) -> Counter[int]:
+        leaders = self._devices.leaders(container) if self._devices else Counter[int]()
+        return leaders or Counter(() if affinity.mask == self._home else nodes_of(self._home))
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
         state, cpu, key = self.state, self._allocator.cpu, (pod.uid, container.name)
         wanted, reusable = exclusive_cpus(pod, container), state.reusable(pod.uid)
         available = usable_cpus(self._allocator, cpu.available_bits(state) | reusable)
         can_assign = 0 < wanted <= available.bit_count() and key not in state.assigned_bits
-        if not can_assign or not (leaders := self._devices.leaders(container)):
+        if not can_assign or not (leaders := self._leaders(container, affinity)):
             super().allocate(pod, container, affinity)
             return
         cpu.check_smt_alignment(state, wanted)
         free = {node: available & bits for node, bits in cpu.topology.numa.items()}
         bits = 0
         shares = divide_cpus(
-            self._allocator, wanted, leaders=leaders, free_bits=available, contested=self._devices.contested
+            self._allocator,
+            wanted,
+            leaders=leaders,
+            free_bits=available,
+            contested=self._devices.contested if self._devices else 0,
+            within=affinity.mask or 0,
         )
         for node, count in shares.items():
             on_node = replace(state, default_bits=free[node])
@@ -69,6 +82,7 @@ def divide_cpus(
     free_bits: int,
     held_bits: int = 0,
     contested: int = 0,
+    within: int = 0,
 ) -> Counter[int]:
     """Return how many of ``wanted`` further CPUs to take from each NUMA node.
 
@@ -80,7 +94,7 @@ def divide_cpus(
 
     ``contested`` is the mask of the NUMA nodes that have devices of the same resources as the leading
     devices. Later pods that get those devices will need the CPUs there. So among equally near NUMA nodes, the
-    contested ones are used last.
+    contested ones are used last. The NUMA nodes ``within`` come before all others, however near those are.
     """
     cpu, distance = allocator.cpu, allocator.topology.distance
     numa, core = cpu.topology.numa, cpu.topology.cpus_per_core
@@ -97,7 +111,7 @@ def divide_cpus(
     def remoteness(node: int) -> tuple[int, ...]:
         # Prefer near NUMA nodes, then those without devices for later pods, then those already in use.
         nearest = min(distance(one, node) for one in leaders)
-        return nearest, contested >> node & 1, -taken[node], -free_counts[node]
+        return ~within >> node & 1, nearest, contested >> node & 1, -taken[node], -free_counts[node]
 
     while wanted:
         if local := leaders.keys() & free_counts.keys():

@@ -1,12 +1,13 @@
 """Plans the exclusive CPUs, memory, hugepages and devices of a pod's containers together.
 
 Planning runs numaplace's port of the kubelet's admission (``core.managers.admission``), with the scores,
-strategy and weights of KEP-6007. Under the policy ``best-effort``, it differs from the kubelet in two ways:
+strategy and weights of KEP-6007. Under the policy ``best-effort``, it differs from the kubelet in three ways:
 
 - A failed allocation does not reject the pod. A container that cannot get exclusive CPUs runs in the shared
   pool, and a container whose memory cannot be bound may use the memory of all NUMA nodes.
 - CPUs and memory follow the devices instead of the merged topology hint (the modules ``near`` and
   ``memory``).
+- A request without an aligned place gets the fewest NUMA nodes that hold it (the module ``fewest``).
 
 The *ledger* records each container's *holding*: its exclusive CPUs and its memory (see the module
 ``ledger``).
@@ -21,10 +22,11 @@ from functools import partial
 from numaplace.core.managers.admission import Decision, HintProvider, Hints, Outcome, admit
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.kubelet import StatefulProvider
-from numaplace.core.model.names import CPU, IdsByResource
+from numaplace.core.model.names import CPU, MEMORY, IdsByResource
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices, PlannedDevices
+from numaplace.core.pinning.fewest import Fewest, Offer, fewest
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state
 from numaplace.core.pinning.memory import NearMemory
 from numaplace.core.pinning.near import NearCpus
@@ -32,7 +34,7 @@ from numaplace.core.prediction.rejection import rejection_text
 from numaplace.core.topology_manager.compare import best_of, criteria_for
 from numaplace.core.topology_manager.fast_merge import DEFAULT_LIMITS, Limits
 from numaplace.core.topology_manager.hint import Hint
-from numaplace.core.topology_manager.merge import ProvidersHints, aligned_resources
+from numaplace.core.topology_manager.merge import Merged, ProvidersHints, aligned_resources
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import PolicyResult, merge
 from numaplace.util.deadline import Interrupt, never
@@ -63,6 +65,12 @@ class ContainerPlan:
     holding: Holding
     devices: IdsByResource = field(default_factory=dict)
     lacking: tuple[str, ...] = ()
+
+    @property
+    def equals(self) -> tuple[int, ...]:
+        """The masks that would be as good as ``affinity`` (``Fewest.equals``); empty for an aligned plan."""
+        selection = None if self.preferred else self.decision.result.selection
+        return selection.equals if isinstance(selection, Fewest) else ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +105,7 @@ def plan(
     ``devices`` covers all device resources, including those of other plugins. ``held`` are the devices that
     the pod's containers already have. The pod's existing holdings in the ledger are kept. Under
     ``best-effort``, the result never has a refusal. A ``home`` other than 0 is the mask of the NUMA nodes to
-    use, whatever the hints and scores say.
+    use, whatever the scores say. Others are added only if it has too little room.
 
     Without ``explain``, the work is bounded and much smaller. The decisions then omit the losing candidates,
     and the last container's ``devices`` are not picked.
@@ -207,7 +215,9 @@ class _Admission:
         explain: bool,
     ) -> None:
         settings, topology = allocator.settings, allocator.topology
-        self._settings = settings
+        self._allocator, self._settings = allocator, settings
+        self._home, self._policy, self._interrupt = home, policy, interrupt
+        self._limits = DEFAULT_LIMITS if explain else _ADMISSION_LIMITS
         self._ledger, self._pod = ledger, pod
         self._lacking: dict[str, list[str]] = {}
         self._cpu: StatefulProvider[CpuState] = StatefulProvider(allocator.cpu)
@@ -225,8 +235,9 @@ class _Admission:
             managers[0] = _Manager(
                 self._devices, lacking, interrupt, skips=None if explain else pod.in_order[-1]
             )
-            if settings.cpus_follow:
-                self._cpu = NearCpus(allocator, self._devices)
+        self._followed = self._devices if settings.cpus_follow else None
+        if self._followed or home:
+            self._cpu = NearCpus(allocator, self._followed, home=home)
         self._cpu.state = cpu_state(allocator, ledger)
         self._memory = NearMemory(allocator, ledger, devices=self._devices, cpus=self._cpu)
         # Memory that is not to be bound is not lacking if it fits nowhere.
@@ -235,17 +246,36 @@ class _Admission:
             _Manager(self._cpu, lacking, interrupt),
             _Manager(self._memory, lacking_memory, interrupt),
         ]
+        self.outcome: Outcome = admit(pod, managers, merge=self._decide, scope=settings.scope)
 
-        def decide(hints: ProvidersHints) -> PolicyResult:
-            interrupt()
-            options = settings.options_for(pod, aligned_resources(hints))
-            if home:
-                hints = [{CPU: [Hint(home, preferred=True)]}]
-            return merge(
-                policy, hints, topology, options, limits=DEFAULT_LIMITS if explain else _ADMISSION_LIMITS
-            )
-
-        self.outcome: Outcome = admit(pod, managers, merge=decide, scope=settings.scope)
+    def _decide(self, hints: ProvidersHints) -> PolicyResult:
+        self._interrupt()
+        options = self._settings.options_for(self._pod, aligned_resources(hints))
+        merged = [{CPU: [Hint(self._home, preferred=True)]}] if self._home else hints
+        result = merge(self._policy, merged, self._allocator.topology, options, limits=self._limits)
+        is_aligned = result.preferred and not self._home and not self._memory.fits_nowhere
+        if is_aligned or self._policy is not PolicyName.BEST_EFFORT:
+            return result
+        memory, unbound = self._memory.firm_and_unbound()
+        offers = {}
+        for provider in (*hints[:-1], memory):
+            for name, offered in provider.items():
+                self._interrupt()
+                # A resource that fits nowhere will be lacking wherever the others are.
+                if offered:
+                    offers[name] = Offer(offered)
+        if not offers and unbound is not None and unbound.offer.nodes:
+            offers, unbound = {MEMORY: unbound.offer}, None
+        self._interrupt()
+        contested = self._followed.contested if self._followed else 0
+        found = fewest(
+            self._allocator, offers, unbound=unbound, options=options, home=self._home, contested=contested
+        )
+        if found is None or found.chosen.mask == self._home:
+            return result
+        return PolicyResult(
+            admit=True, preferred=(), _best=found.chosen, _merge_all=partial(Merged, found.chosen, found)
+        )
 
     def result(self, at_seconds: float, *, refusal: str = "") -> PodPlan:
         decisions = {decision.container: decision for decision in self.outcome.decisions}
@@ -281,6 +311,7 @@ class _Admission:
                 created=before.created,
                 foreign=before.foreign,
                 beside_mask=before.beside_mask,
+                unbound=before.unbound,
             ),
             devices={resource: frozenset(nodes) for resource, nodes in held.items()},
             lacking=tuple(self._lacking.get(name, ())),

@@ -17,9 +17,10 @@ from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.pinning.allocator import Allocator
-from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
+from numaplace.core.pinning.fewest import widened
+from numaplace.core.pinning.ledger import Holding, Ledger, bound_nodes, cpu_state, memory_state
+from numaplace.core.pinning.memory import sizes_of, unbound_blocks, with_room
 from numaplace.core.pinning.near import divide_cpus, usable_cpus
-from numaplace.core.topology_manager.hint import Hint
 from numaplace.util.errors import AllocationError
 
 
@@ -114,9 +115,14 @@ class _CpuChoice:
         """Return ``kept`` plus ``count`` CPUs of the pool, with each device's share on its NUMA node."""
         if not self.leaders:
             return self._with_closest(kept, pool=pool, count=count)
-        shares = divide_cpus(self.allocator, count, leaders=self.leaders, free_bits=pool, held_bits=kept)
-        for node, share in shares.items():
-            kept = self._with_closest(kept, pool=pool & self.allocator.cpu.topology.numa[node], count=share)
+        topology, total = self.allocator.cpu.topology, kept.bit_count() + count
+        # Beyond the devices' NUMA nodes, the first CPUs come first. The plan may not have taken the nearest.
+        for part in (pool & (topology.bits_in_numa(self.leaders) | self.first_bits), pool):
+            free = part & ~kept
+            wanted = min(total - kept.bit_count(), free.bit_count())
+            shares = divide_cpus(self.allocator, wanted, leaders=self.leaders, free_bits=free, held_bits=kept)
+            for node, share in shares.items():
+                kept = self._with_closest(kept, pool=free & topology.numa[node], count=share)
         return kept
 
     def _with_closest(self, kept: int, *, pool: int, count: int) -> int:
@@ -145,15 +151,19 @@ class _CpuChoice:
 def _memory(
     allocator: Allocator, ledger: Ledger, pod: Pod, container: Container, holding: Holding
 ) -> tuple[MemoryBlock, ...]:
-    requested = container_requests(container) if is_placed(pod) else {}
-    if not holding.memory or requested == {one.type: one.size_bytes for one in holding.memory}:
+    requested, before = container_requests(container) if is_placed(pod) else {}, sizes_of(holding.memory)
+    if not holding.memory or requested == before:
         return holding.memory
-    key = (pod.uid, container.name)
-    state = memory_state(allocator, ledger.without([key]))
-    try:
-        state = allocator.memory.allocate(
-            state, pod, container, Hint(mask_of(holding.memory_nodes), preferred=False)
-        )
-    except AllocationError:
-        return ()
-    return allocator.memory.blocks(state, *key)
+    nodes = {one.type: one.nodes for one in holding.memory if one.size_bytes}
+    blocks = tuple(
+        MemoryBlock(type_, size, nodes.get(type_, holding.memory_nodes)) for type_, size in requested.items()
+    )
+    # Memory that does not grow has its room, although a neighbor that spans NUMA nodes would fill it at once.
+    if all(size <= before.get(type_, 0) for type_, size in requested.items()):
+        return blocks
+    others = ledger.without([(pod.uid, container.name)])
+    if not bound_nodes(allocator, holding):
+        return unbound_blocks(allocator, others, blocks, has_started=True)
+    holds = with_room(memory_state(allocator, others).machine, requested)
+    mask = widened(allocator, mask_of(holding.memory_nodes), holds)
+    return tuple(replace(one, nodes=nodes_of(mask)) for one in blocks) if mask else ()

@@ -15,7 +15,7 @@ from operator import or_
 
 from numaplace.core.managers.cpu.state import ContainerKey
 from numaplace.core.model.mask import mask_of
-from numaplace.core.model.names import ResourceName
+from numaplace.core.model.names import MEMORY, ResourceName
 from numaplace.core.model.pod import PodUid
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.pinning.allocator import Allocator
@@ -70,9 +70,14 @@ def restore(allocator: Allocator, running: Iterable[RunningContainer], ledger: L
         if bits & taken or not _is_own(allocator, container, pools):
             bits = 0
         taken |= bits
-        memory = _memory(allocator, container)
+        is_binding = not allocator.settings.unbound_memory
+        bound = _bound_memory(allocator, container) if is_binding else ()
+        # Under ``nri.memory: true``, the caller plans and binds a Guaranteed container without a holding.
+        may_count = bits or not is_binding or MEMORY not in container.memory_bytes
+        memory = bound or (_annotated_memory(allocator, container) if may_count else ())
         if bits or memory:
-            holdings[container.key] = Holding(bits, memory, created=True)
+            unbound = is_binding and bool(memory) and not bound
+            holdings[container.key] = Holding(bits, memory, created=True, unbound=unbound)
     return Ledger(holdings, ledger.planned_at)
 
 
@@ -138,10 +143,8 @@ def _is_own(allocator: Allocator, container: RunningContainer, pools: set[int]) 
     return bits.bit_count() <= container.whole_cpus and not bits & always_shared
 
 
-def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBlock, ...]:
+def _bound_memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBlock, ...]:
     machine = allocator.memory.initial_state().machine
-    if allocator.settings.unbound_memory:
-        return _annotated_memory(container, machine.nodes.keys())
     nodes = tuple(sorted(container.memory_nodes.difference(allocator.gpu_memory_nodes)))
     if not nodes or not machine.nodes.keys() >= set(nodes):
         return ()
@@ -153,9 +156,16 @@ def _memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBl
     return tuple(MemoryBlock(type_, size, nodes) for type_, size in container.memory_bytes.items())
 
 
-def _annotated_memory(container: RunningContainer, nodes: Collection[int]) -> tuple[MemoryBlock, ...]:
-    """Return the memory that the container was created with, unless it or the machine has changed since."""
-    annotated = container.annotated or Holding()
-    sizes = {block.type: block.size_bytes for block in annotated.memory}
-    is_current = sizes == container.memory_bytes and set(annotated.memory_nodes).issubset(nodes)
-    return annotated.memory if is_current else ()
+def _annotated_memory(allocator: Allocator, container: RunningContainer) -> tuple[MemoryBlock, ...]:
+    """Return the memory that the container was created with, unless the machine has lost its NUMA nodes.
+
+    A container that has shrunk since is counted with its present size. The caller resizes one that has grown,
+    once the others' memory is known.
+    """
+    annotated, sizes = container.annotated or Holding(), container.memory_bytes
+    nodes = allocator.memory.initial_state().machine.nodes
+    blocks = [one for one in annotated.memory if one.type in sizes]
+    is_complete = {one.type for one in blocks} >= {type_ for type_, size in sizes.items() if size}
+    if not is_complete or not set(annotated.memory_nodes).issubset(nodes):
+        return ()
+    return tuple(replace(one, size_bytes=min(one.size_bytes, sizes[one.type])) for one in blocks)

@@ -69,6 +69,14 @@ class NodeFacts:
 
 
 @dataclass(frozen=True, slots=True)
+class PlannedNodes:
+    """The NUMA nodes that are planned for a container. ``Requester`` describes the fields."""
+
+    cpu_mask: int = 0
+    fewest_masks: tuple[int, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class DeviceRequest:
     """A request for ``size`` devices of a resource, with the container that it is for.
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from itertools import combinations
+from itertools import combinations, groupby
 from math import comb
 
 from numaplace.core.model.mask import mask_of, nodes_of, union_of, width
@@ -55,6 +55,27 @@ def fitting_masks(
     counts = {mask: count for mask, count in Counter(map(index.mask.get, pool)).items() if mask}
     required = [index.mask.get(device_id, 0) for device_id in included]
     return Fitting(candidate_masks(counts, size, required=required, topology=topology), counts)
+
+
+def fitting_within(
+    fitting: Fitting, sets: Iterable[int], size: int, *, required: Collection[int]
+) -> list[int]:
+    """Return the narrowest masks that hold the request, and lie within one of the ``sets``.
+
+    They may be wider than the masks of ``fitting``. ``required`` is as in ``candidate_masks``. The sets come
+    from ``core.pinning.fewest``, so they have at most 1,023 subsets together.
+    """
+    subsets = set()
+    for whole in {one & fitting.available_mask for one in sets}:
+        part = whole
+        while part:
+            subsets.add(part)
+            part = (part - 1) & whole
+    for _, masks in groupby(sorted(subsets, key=width), key=width):
+        with_required = (mask for mask in masks if all(mask & one for one in required if one))
+        if found := sorted(mask for mask in with_required if count_in(fitting.counts, mask) >= size):
+            return found
+    return []
 
 
 def count_in(counts: MaskCounts, mask: int) -> int:

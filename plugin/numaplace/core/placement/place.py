@@ -31,7 +31,7 @@ from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.best_linked import SetsByMask, better_linked_sets
 from numaplace.core.placement.call import DeviceRequest
-from numaplace.core.placement.candidates import count_in, fitting_masks
+from numaplace.core.placement.candidates import count_in, fitting_masks, fitting_within
 from numaplace.core.placement.index import DeviceIndex
 from numaplace.core.placement.leading import LeaderSearch, LocalCpus
 from numaplace.core.placement.matching import Network, best_followers
@@ -138,6 +138,24 @@ class _Placer:
         self._sets = sets
         if sets:
             self._fitting = replace(self._fitting, masks=tuple(filter(None, sets)))
+        elif request.requester.fewest_masks:
+            self._fitting = replace(self._fitting, masks=self._within_plan())
+
+    def _within_plan(self) -> tuple[int, ...]:
+        """Return the candidates with which a container without an aligned place gets the fewest NUMA nodes.
+
+        For example, NUMA node 0 has both of its two GPUs, but no CPUs. With one GPU each from NUMA nodes 2
+        and 3, which have its 48 CPUs, it is on two NUMA nodes instead of three. GPUs with NICs keep their
+        other candidates too, because near NICs matter more (``Criterion.WHOLE_CONTAINER``).
+        """
+        request, role, narrowest = self._request, self._context.role, self._fitting.masks
+        required = {self._index.mask.get(device, 0) for device in self._must_include}
+        within = fitting_within(
+            self._fitting, request.requester.fewest_masks, request.size, required=required
+        )
+        if isinstance(role, Leads) and role.required:
+            return tuple(sorted({*narrowest, *within}, key=lambda mask: (width(mask), mask)))
+        return tuple(within) or narrowest
 
     def best(self) -> Placement:
         request = self._request
@@ -254,6 +272,11 @@ class _Placer:
             # The vendor plugin gives a later pod linked GPUs even if they are on different NUMA nodes. So
             # keeping links free matters more than keeping NUMA nodes free.
             extra_criteria[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
+        if wholes := requester.fewest_masks:
+            extra_criteria[Criterion.WHOLE_CONTAINER] = (
+                Near.CPUS,
+                lambda mask: (any(is_subset(mask, whole) for whole in wholes),),
+            )
         preferred, reasons = keep_together(
             masks, requester, snapshot=self._context.snapshot, extra_criteria=extra_criteria
         )

@@ -41,6 +41,11 @@ class Criterion(IntEnum):
     SAME_SWITCH = auto()
     """The most pairs share a PCIe switch, or a card (``matching``)."""
 
+    WHOLE_CONTAINER = auto()
+    """A container without an aligned place gets the fewest NUMA nodes and sockets as a whole (``place``).
+
+    This needs NRI's plan (``core.pinning.fewest``). It comes first unless GPUs are matched with NICs.
+    """
     LOCAL_CPUS = auto()
     """The most leading devices can get exclusive CPUs from numaplace on their NUMA node (``leading``)."""
     EXPECTED_CPUS = auto()

@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from numaplace.core.model.located import Kinds
 from numaplace.core.model.mask import nodes_of, union_of
-from numaplace.core.model.names import CPU, ResourceName, is_memory
+from numaplace.core.model.names import CPU, PodKey, ResourceName, is_memory
 from numaplace.core.model.pairs import leading_resources
 from numaplace.core.model.podresources import ContainerUse, MemoryBlock
 from numaplace.core.state.snapshot import Snapshot
@@ -62,12 +62,7 @@ def first_touch(
 
 def with_first_touch(snapshot: Snapshot, kinds: Kinds) -> Snapshot:
     """Return the snapshot with its memory counted by ``first_touch``, instead of by the kubelet's rule."""
-    blocks = [
-        (block, _cpus_by_node(snapshot, container, kinds) if len(block.nodes) > 1 else {})
-        for pod in snapshot.pods
-        for container in pod.containers
-        for block in container.memory
-    ]
+    blocks = _blocks(snapshot, (one for pod in snapshot.pods for one in pod.containers), kinds)
     types = snapshot.tallies.keys() & {block.type for block, _ in blocks if len(block.nodes) > 1}
     if not types:
         return snapshot
@@ -77,6 +72,25 @@ def with_first_touch(snapshot: Snapshot, kinds: Kinds) -> Snapshot:
         capacity = {mask: allocatable for mask, allocatable, _ in tallies[type_].groups}
         tallies[type_] = tally_of(capacity, {mask: used[type_, nodes_of(mask)[0]] for mask in capacity})
     return replace(snapshot, tallies=tallies)
+
+
+def used_without(
+    snapshot: Snapshot, kinds: Kinds, *, pod: PodKey, name: str
+) -> Counter[tuple[ResourceName, int]]:
+    """Return the used bytes by type and NUMA node if that container were gone."""
+    others = (one for use in snapshot.pods for one in use.containers if (use.key, one.name) != (pod, name))
+    blocks = _blocks(snapshot, others, kinds)
+    return first_touch(blocks, lambda type_, node: snapshot.usage(type_, 1 << node).allocatable)
+
+
+def _blocks(
+    snapshot: Snapshot, containers: Iterable[ContainerUse], kinds: Kinds
+) -> list[tuple[MemoryBlock, Mapping[int, int]]]:
+    return [
+        (block, _cpus_by_node(snapshot, container, kinds) if len(block.nodes) > 1 else {})
+        for container in containers
+        for block in container.memory
+    ]
 
 
 def _cpus_by_node(snapshot: Snapshot, container: ContainerUse, kinds: Kinds) -> Mapping[int, int]:

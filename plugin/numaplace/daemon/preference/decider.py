@@ -33,7 +33,7 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.model.mask import union_of, width
 from numaplace.core.model.names import DeviceId, IdsByResource, PodKey, ResourceName
 from numaplace.core.model.pod import Pod
-from numaplace.core.placement.call import DeviceRequest, NodeFacts
+from numaplace.core.placement.call import DeviceRequest, NodeFacts, PlannedNodes
 from numaplace.core.placement.candidates import fitting_masks
 from numaplace.core.placement.decide import AdvancePlacement, Decided, decide
 from numaplace.core.placement.pairs import pairs_of
@@ -121,8 +121,8 @@ class Planner(Protocol):
 
     def plan_for(
         self, pod: Pod, container: str, *, interrupt: Interrupt, chosen: IdsByResource | None = None
-    ) -> int:
-        """Reserve the container's CPUs, and return the mask of their NUMA nodes; 0 means any node.
+    ) -> PlannedNodes:
+        """Reserve the container's CPUs, and return the NUMA nodes from which its devices should come.
 
         ``chosen`` are devices that the container is about to get. Raises ``PodRefusedError`` if the pod must
         be rejected because it cannot be aligned. ``interrupt`` may end the planning with ``TimeoutError``.
@@ -379,11 +379,11 @@ class Decider:
         if requester.pod is None or requester.container is None:
             return request
         if (planner := self._planner()) is not None:
-            cpus = planner.plan_for(requester.pod, requester.container, interrupt=_cpu_limit(plan_seconds))
+            nodes = planner.plan_for(requester.pod, requester.container, interrupt=_cpu_limit(plan_seconds))
             return replace(
                 request,
-                requester=replace(requester, cpu_mask=cpus),
-                strict_mask=cpus if settings.strict else 0,
+                requester=replace(requester, cpu_mask=nodes.cpu_mask, fewest_masks=nodes.fewest_masks),
+                strict_mask=nodes.cpu_mask if settings.strict else 0,
                 free_cpus=planner.free_cpus(requester.pod),
             )
         if settings.follow_cpus and snapshot is not None:

@@ -15,6 +15,7 @@ from numaplace.core.model.mask import nodes_of, width
 from numaplace.core.model.names import CPU, MEMORY, Amounts, ResourceName, is_memory
 from numaplace.core.model.pod import ContainerKind, Pod
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.pinning.fewest import Fewest
 from numaplace.core.prediction.model import model_of
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
 from numaplace.core.state.view import AlignmentPolicy
@@ -78,6 +79,7 @@ class DecisionView:
     - ``structural`` is the mask that would be chosen if no allocation strategy scored the NUMA nodes.
     - ``unheard`` is the requested memory that no set of NUMA nodes can provide. The memory manager then gives
       no hint at all, so the decision ignores memory.
+    - ``by_fewest`` is true if NRI's planner has found no aligned place (``core.pinning.fewest``).
     - ``options`` has the strategy and the weights of this decision.
     - ``steered`` is the steering decision that preceded this one, if numaplace steers.
     - ``by_strategy`` is then the same decision with the true topology and numaplace's strategy (``ranking``).
@@ -93,6 +95,7 @@ class DecisionView:
     structural: int | None
     options: PolicyOptions
     unheard: Amounts = field(default_factory=dict)
+    by_fewest: bool = False
     steered: Steered | None = None
     by_strategy: DecisionView | None = None
 
@@ -262,12 +265,20 @@ def _decision(
         for resource, hints in hinted.items()
     }
 
+    if isinstance(selection, Fewest):
+        by_mask |= {
+            resource: {mask: hint for mask in masks if (hint := offer.hint(mask))}
+            for resource, offer in selection.offers.items()
+        }
+
     def view(mask: int) -> MaskView:
         vetoes = tuple(resource for resource in hinted if mask not in by_mask[resource])
         candidate = merged.get(mask)
         chosen = selection is not None and candidate is selection.chosen
         lost_by = Rule.WITHOUT_CPUS if mask in avoided else None
-        if candidate is not None and selection is not None and not chosen:
+        if isinstance(selection, Fewest):
+            lost_by = selection.lost_by.get(mask)
+        elif candidate is not None and selection is not None and not chosen:
             lost_by = compare(selection.chosen, candidate, criteria).rule
         return MaskView(
             mask=mask,
@@ -290,6 +301,7 @@ def _decision(
         rule=decision.result.rule,
         structural=None if selection is None else selection.structural.mask,
         options=options,
+        by_fewest=isinstance(selection, Fewest),
         unheard={
             resource: needed
             for resource, needed in needs.items()

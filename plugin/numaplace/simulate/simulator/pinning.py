@@ -11,17 +11,17 @@ from dataclasses import replace
 
 from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR, Decision
 from numaplace.core.managers.cpu.state import ContainerKey
-from numaplace.core.model.names import CPU, DeviceId, IdsByResource, ResourceName
-from numaplace.core.model.pairs import leading_resources
+from numaplace.core.model.names import CPU, DeviceId, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
-from numaplace.core.pinning.devices import Devices, ResourceDevices
-from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state, memory_state
+from numaplace.core.pinning.devices import Devices, ResourceDevices, leading_masks
+from numaplace.core.pinning.ledger import Holding, Ledger, bound_nodes, cpu_state, memory_state
 from numaplace.core.pinning.lifecycle import assign, is_pinned, mask_for_devices, needs_plan, reserve
 from numaplace.core.pinning.memory import with_memory_beside_cpus
 from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan
 from numaplace.core.pinning.shared import Follower, shared_beside
+from numaplace.core.placement.call import PlannedNodes
 from numaplace.simulate.plugins.choice import Vendors
 from numaplace.simulate.simulator.node import SimulatedNode
 from numaplace.simulate.simulator.preferred import PreferredPlugin
@@ -34,7 +34,6 @@ class PinningPlugin(PreferredPlugin):
 
     def __init__(self, allocator: Allocator, vendors: Vendors, *, foreign: Collection[ResourceName]) -> None:
         super().__init__(allocator.settings, vendors, foreign=foreign)
-        self.unbound_memory = allocator.settings.unbound_memory
         self._allocator = allocator
         self._ledger = Ledger()
         self._followers: dict[ContainerKey, Follower] = {}
@@ -57,9 +56,9 @@ class PinningPlugin(PreferredPlugin):
         """
         return plan(self._allocator, self._ledger, pod, devices=self._devices(node, pod))
 
-    def cpus_of(self, node: SimulatedNode, pod: Pod, container: Container) -> int:
+    def planned_nodes(self, node: SimulatedNode, pod: Pod, container: Container) -> PlannedNodes:
         if not needs_plan(self._allocator, pod):
-            return 0
+            return PlannedNodes()
         # The daemon keeps this reservation, so that no other pod takes the planned CPUs. The simulator
         # handles one pod at a time, so it discards the reservation.
         planned = reserve(
@@ -73,7 +72,8 @@ class PinningPlugin(PreferredPlugin):
         )
         if planned.refusal:
             raise AllocationError(planned.refusal, reason=TOPOLOGY_AFFINITY_ERROR)
-        return mask_for_devices(self._allocator, planned, container.name)
+        mask = mask_for_devices(self._allocator, planned, container.name)
+        return PlannedNodes(mask, planned.containers[container.name].equals)
 
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
         return free_cpus(self._allocator, self._ledger, pod)
@@ -87,13 +87,14 @@ class PinningPlugin(PreferredPlugin):
         plans: dict[str, ContainerPlan] = {}
         for container in pod.in_order:
             key = pod.uid, container.name
-            if masks := _leading_masks(devices, held.get(container.name, {})):
+            if masks := leading_masks(devices, held.get(container.name, {})):
                 self._followers[key] = masks, container.requests.get(CPU, 0)
             if is_pinned(self._allocator, pod, container):
                 self._ledger, planned = assign(
                     self._allocator, self._ledger, pod, container.name, devices=devices, held=held
                 )
                 plans |= {name: plan_ for name, plan_ in planned.items() if name not in plans}
+            if masks or key in self._ledger.holdings:
                 beside = shared_beside(self._allocator, self._ledger, self._followers)
                 self._ledger = with_memory_beside_cpus(
                     self._allocator, self._ledger, pod, container, beside_bits=beside.get(key, 0)
@@ -102,6 +103,10 @@ class PinningPlugin(PreferredPlugin):
                 self._followers.pop(key, None)
         self._show(node, self._ledger)
         return plans
+
+    def is_bound(self, pod: Pod, container: str) -> bool:
+        """Return whether the container is bound to the NUMA nodes on which its memory counts."""
+        return bool(bound_nodes(self._allocator, self._ledger.of(pod.uid, container) or Holding()))
 
     def started(self, node: SimulatedNode, pod: Pod) -> None:
         """Release the CPUs and memory of the pod's init containers, which have now exited."""
@@ -153,14 +158,6 @@ class PinningPlugin(PreferredPlugin):
     def _show(self, node: SimulatedNode, ledger: Ledger) -> None:
         node.cpu.state = cpu_state(self._allocator, ledger)
         node.memory.state = memory_state(self._allocator, ledger)
-
-
-def _leading_masks(devices: Devices, held: IdsByResource) -> list[int]:
-    """Return the NUMA mask of each of a container's GPUs, or of all its devices if it has no GPU."""
-    masks = {name: [devices[name].devices[id_].mask for id_ in ids] for name, ids in held.items()}
-    located = [name for name in masks if any(masks[name])]
-    leading = leading_resources(located, {name: devices[name].kind for name in located})
-    return [mask for name in leading for mask in masks[name]]
 
 
 def decisions_of(planned: PodPlan) -> tuple[Decision, ...]:

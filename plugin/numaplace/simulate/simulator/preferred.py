@@ -17,7 +17,7 @@ from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
 from numaplace.core.placement.bridges import learn_bridges, unknown_gpus
-from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
+from numaplace.core.placement.call import DeviceRequest, NodeFacts, PlannedNodes, Resource
 from numaplace.core.placement.decide import AdvancePlacement, decide
 from numaplace.core.placement.index import DeviceIndex, index_devices
 from numaplace.core.placement.reasons import Placement
@@ -67,7 +67,7 @@ class PreferredPlugin:
         pod_held = node.devices_of(pod)
         held = pod_held.get(container.name, {})
         asked = amounts_of(pod, container)
-        cpus = self.cpus_of(node, pod, container)
+        nodes = self.planned_nodes(node, pod, container)
         request = DeviceRequest(
             call.resource,
             frozenset(call.available).difference(call.must_include),
@@ -84,10 +84,11 @@ class PreferredPlugin:
                 ),
                 pending={name: n for name, n in asked.items() if name != call.resource and name not in held},
                 requested=frozenset(asked),
-                cpu_mask=cpus,
+                cpu_mask=nodes.cpu_mask,
+                fewest_masks=nodes.fewest_masks,
             ),
             free_cpus=self.free_cpus(pod),
-            strict_mask=cpus if self._settings.strict else 0,
+            strict_mask=nodes.cpu_mask if self._settings.strict else 0,
         )
         names = pod.effective_limits.keys() & node.devices.resources
         resources = {name: self._resource(node, name) for name in names if name not in self.foreign}
@@ -149,11 +150,12 @@ class PreferredPlugin:
             for resource, ids in node.devices.held(uid, container).items():
                 self._freed.setdefault(resource, {}).update(dict.fromkeys(ids, float(self.step)))
 
-    def cpus_of(self, node: SimulatedNode, pod: Pod, container: Container) -> int:
-        """Return the mask of the NUMA nodes that the container's CPUs will come from; 0 if unknown."""
+    def planned_nodes(self, node: SimulatedNode, pod: Pod, container: Container) -> PlannedNodes:
+        """Return the NUMA nodes that the container's CPUs will come from, if they are known."""
         if not self._settings.follow_cpus:
-            return 0
-        return cpus_ahead(node.cpu_policy, node.cpu.state, pod, container.name, topology=node.topology)
+            return PlannedNodes()
+        mask = cpus_ahead(node.cpu_policy, node.cpu.state, pod, container.name, topology=node.topology)
+        return PlannedNodes(mask)
 
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
         """Return how many CPUs the pod can get on each NUMA node.

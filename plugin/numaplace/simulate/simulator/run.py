@@ -219,7 +219,7 @@ class Simulator:
                 # GetPreferredAllocation only follow it, so they are not shown.
                 result = replace(result, placements={}, lacking=planned.containers[container.name].lacking)
             if result.memory and self._pinning is not None:
-                result = replace(result, unbound_memory=self._pinning.unbound_memory)
+                result = replace(result, unbound_memory=not self._pinning.is_bound(pod, container.name))
             yield result
 
     def _container(

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+from numaplace.core.explain.split import split_text
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName, Strategy
 from numaplace.core.model.pod import Pod, PodUid
-from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
+from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.call import DeviceRequest
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.place import PlacementContext, place
 from numaplace.core.state.misaligned import misaligned_in
 from numaplace.core.state.snapshot import build_snapshot
+from numaplace.core.state.view import NodeView
 from numaplace.core.steering.decision import WithoutSteering
 from numaplace.core.steering.text import steered_text
 from numaplace.core.topology_manager.options import PolicyOptions
@@ -129,6 +132,46 @@ def test_exclusive_cpus_count_for_a_split() -> None:
     (note,) = told(PodUse("ns", "p", (container,)), Answers(lambda: 0.0))
     assert note.reason == "NUMASplit"
     assert "the kubelet took CPUs" in note.message
+
+
+def nri_cause(*, taken: tuple[int, ...], cpus: set[int], gib: int, on: tuple[int, ...], unbound: bool) -> str:
+    """Explain a split on NUMA nodes of 2 CPUs and 30 GiB, of which other pods have ``taken`` some GiB."""
+
+    def pod(name: str, gib: int, nodes: tuple[int, ...], cpus: set[int]) -> PodUse:
+        container = ContainerUse(
+            "main", cpus=frozenset(cpus), memory=(MemoryBlock("memory", gib << 30, nodes),)
+        )
+        return PodUse("ns", name, (container,))
+
+    nodes = tuple(range(len(taken)))
+    own = pod("p", gib, on, cpus)
+    # Each NUMA node but the first has only one free CPU.
+    others = [pod(f"o{n}", taken[n], (n,), {2 * n} if n else set()) for n in nodes]
+    view = NodeView.of(
+        NumaTopology(nodes, {n: frozenset({2 * n, 2 * n + 1}) for n in nodes}),
+        Allocatable(
+            cpus=frozenset(range(2 * len(nodes))),
+            memory=tuple(MemoryBlock("memory", 30 << 30, (n,)) for n in nodes),
+        ),
+        [own, *others],
+    ).under_nri(unbound_memory=unbound)
+    [split] = misaligned_in(own, view.snapshot, kinds={})
+    return split_text(split, view.snapshot, ours={"cpu"}, view=view)
+
+
+@pytest.mark.parametrize("unbound", [False, True])
+def test_a_containers_own_memory_is_not_free_on_each_of_its_numa_nodes(unbound: bool) -> None:
+    assert nri_cause(taken=(12, 10), cpus={0}, gib=28, on=(0, 1), unbound=unbound).startswith(
+        "Cause: no NUMA node has room for it (free without it: "
+        "memory 18432 MiB on NUMA 0, 20480 MiB on NUMA 1)"
+    )
+
+
+@pytest.mark.parametrize(
+    ("unbound", "words"), [(False, "there is room on NUMA 1,2"), (True, "or after other pods have left")]
+)
+def test_room_that_would_split_the_cpus_is_no_remedy_for_unbound_memory(unbound: bool, words: str) -> None:
+    assert words in nri_cause(taken=(28, 5, 5), cpus={0, 1}, gib=40, on=(0, 1, 2), unbound=unbound)
 
 
 def test_devices_of_other_plugins_count_for_a_split() -> None:

@@ -34,12 +34,14 @@ from numaplace.daemon.features.pinning.holdings import Holdings
 from numaplace.demo.emulator import ContainerSpec
 
 GIB = 1 << 30
+PAGES = "hugepages-1Gi"
 SPREAD, PACK = "least-allocated", "most-allocated"
 SELECTIONS = "numaplace_numa_score_selection_total"
 
 
-def box(name, cpus, devices=None, *, gib=1):
-    return ContainerSpec(name, devices or {}, cpus=cpus, memory_bytes=gib * GIB)
+def box(name, cpus, devices=None, *, gib=1, pages=0):
+    hugepages = {PAGES: pages * GIB} if pages else {}
+    return ContainerSpec(name, devices or {}, cpus=cpus, memory_bytes=gib * GIB, hugepages_bytes=hugepages)
 
 
 def limits(spec):
@@ -450,11 +452,11 @@ async def test_a_container_whose_creation_timed_out_is_pinned_and_late(node, mon
 # Where memory counts. Each NUMA node has 30.4 GiB for containers.
 
 
-async def counted_gib(served):
+async def counted_gib(served, type_="memory"):
     """Return each NUMA node's counted memory, on which the daemon and its clients must agree."""
     _, text = await fetch(served.node.port, State.PATH)
     own, clients = (
-        [round(view.snapshot.usage("memory", mask).allocated / GIB, 1) for mask in (0b01, 0b10)]
+        [round(view.snapshot.usage(type_, mask).allocated / GIB, 1) for mask in (0b01, 0b10)]
         for view in (served.node.services.view(), msgspec.json.decode(text, type=State).view())
     )
     assert own == clients
@@ -581,3 +583,104 @@ async def test_prefer_has_no_effect_under_follow(node):
     async with node.serving("follow", nri={"memory": "prefer"}) as served:
         await node.launch("pod", box("main", 0.5, {VF: 1}))
         assert await bindings(node, served) == [("", [])]
+
+
+@pytest.mark.parametrize("before", ["prefer", False])
+async def test_the_change_to_true_keeps_counting_the_unbound_containers(node, before):
+    async with node.recipe(PACK, memory=before):
+        await node.launch("shared", box("main", 0.5, gib=8))
+        for name in "ab":
+            await node.launch(name, box("main", 1, gib=12))
+    async with node.recipe(PACK) as served:
+        assert node.homes("shared") == [1]
+        assert await node.launch("c", box("main", 1, gib=16)) == [1]
+    async with node.recipe(PACK) as served:
+        assert await counted_gib(served) == [24, 24]
+        assert await bindings(node, served) == [("", []), ("", []), ("1", [1]), ("1", [1])]
+        assert sorted(await complaints(served)) == [("a", "memory"), ("b", "memory")]
+
+
+async def test_memory_that_is_too_large_to_be_bound_still_counts(node):
+    async with node.recipe() as served:
+        await node.launch("large", box("main", 1, gib=62))
+        assert (await counted_gib(served), await bindings(node, served)) == ([30.4, 30.4], [("", [])])
+
+
+@pytest.mark.parametrize("memory", [True, "prefer"])
+@pytest.mark.parametrize("resizes", ["before", "after"])
+async def test_a_resized_neighbor_of_a_spanning_pod_stays_aligned(node, memory, resizes):
+    async def resize(gib):
+        await node.runtime.update_container(node.made("a", "main").id, limits(box("", 1, gib=gib)))
+
+    async with node.recipe(memory=memory) as served:
+        for name in "ab":
+            await node.launch(name, box("main", 1, gib=12))
+        if resizes == "before":
+            await resize(13)
+        await node.launch("large", box("main", 1, gib=28))
+        if resizes == "after":
+            await resize(10)
+        assert await complaints(served) == [("large", "split")]
+    async with node.recipe(memory=memory) as served:
+        assert await complaints(served) == [("large", "split")]
+        await node.delete("large")
+        assert await complaints(served) == []
+
+
+# Hugepages. Each NUMA node has 8 of 1 GiB, and so 22.4 GiB of ordinary memory for containers.
+
+LOG = box("log", 0, gib=0)
+
+
+@pytest.fixture
+def paged(node):
+    for numa in (0, 1):
+        directory = f"sys/devices/system/node/node{numa}/hugepages/hugepages-1048576kB"
+        node.site.host.tree.file(f"{directory}/nr_hugepages", "8")
+    return node
+
+
+def vf_nodes(node, name):
+    return sorted(node.site.nodes_of(node.admitted[name], "main"))
+
+
+@pytest.mark.parametrize("gib", [22, 30, 43], ids=["fills one NUMA node", "spans both", "fills both"])
+async def test_unbound_memory_does_not_keep_a_pod_from_the_free_hugepages(paged, gib):
+    async with paged.recipe(PACK, memory="prefer") as served:
+        await paged.launch("first", box("main", 1, {VF: 1}, pages=8))
+        await paged.launch("db", box("main", 1, gib=gib))
+        await paged.launch("second", box("main", 1, {VF: 1}, pages=8))
+        assert vf_nodes(paged, "second") == [1]
+        assert parse_cpulist(paged.made("second", "main").resources.cpus) < set(range(8, 16))
+        assert await counted_gib(served, PAGES) == [8, 8]
+
+
+@pytest.mark.parametrize("memory", [True, "prefer"])
+@pytest.mark.parametrize("meanwhile", ["nothing", "it waits for its image", "the daemon restarts"])
+async def test_a_burstable_pods_hugepages_count_beside_its_devices_until_it_ends(paged, memory, meanwhile):
+    burstable = ("burstable", box("main", 1, {VF: 1}, pages=6), LOG)
+    if meanwhile == "the daemon restarts":
+        async with paged.recipe(PACK, memory=memory):
+            await paged.admit(*burstable)
+            await paged.create("burstable")
+    async with paged.recipe(PACK, memory=memory) as served:
+        if meanwhile != "the daemon restarts":
+            await paged.admit(*burstable)
+        if meanwhile == "nothing":
+            await paged.create("burstable")
+        await paged.launch("guaranteed", box("main", 1, {VF: 1}, pages=4))
+        if meanwhile == "it waits for its image":
+            await paged.create("burstable")
+        assert (vf_nodes(paged, "burstable"), vf_nodes(paged, "guaranteed")) == ([0], [1])
+        assert (await counted_gib(served, PAGES), await counted_gib(served)) == ([6, 4], [0, 1])
+        assert (paged.made("burstable", "main").resources.mems, await complaints(served)) == ("", [])
+        await paged.delete("burstable")
+        await served.poller.live(timeout_seconds=30)
+        assert await counted_gib(served, PAGES) == [0, 4]
+
+
+async def test_the_hugepages_of_a_burstable_pod_without_devices_count_nowhere(paged):
+    async with paged.recipe(memory="prefer") as served:
+        await paged.admit("pod", box("main", 1, pages=6), LOG)
+        await paged.create("pod")
+        assert await counted_gib(served, PAGES) == [0, 0]

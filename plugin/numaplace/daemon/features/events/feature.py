@@ -87,6 +87,7 @@ class EventsFeature(Feature):
                     not_chosen=not_chosen,
                     claimed=state.claims.devices.keys() - ours,
                     snapshot=snapshot,
+                    view=view,
                     answers=self._answers,
                     steered=self._steering.effect_text,
                     pairs_of=partial(container_pairs, located=state.located, closeness=config.closeness),

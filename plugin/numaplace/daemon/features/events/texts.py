@@ -21,6 +21,7 @@ from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.text import numa_text, pairs_text, why
 from numaplace.core.state.misaligned import Misaligned
 from numaplace.core.state.snapshot import Snapshot
+from numaplace.core.state.view import NodeView
 from numaplace.core.topology_manager.compare import Rule
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.core.topology_manager.pod_overrides import for_pod
@@ -82,6 +83,7 @@ def notes_of(
     pairs_of: PairsOf,
     splits: Iterable[Misaligned],
     claimed: Collection[ResourceName] = (),
+    view: NodeView | None = None,
 ) -> Iterator[Note]:
     """Yield the Events of a pod's containers.
 
@@ -117,7 +119,8 @@ def notes_of(
         if split:
             reason = SPLIT
             extent = f"on {width(split.mask)} NUMA nodes, but needs only {split.needed}"
-            sentences = [extent, split_text(split, snapshot, ours=ours, claimed=claimed), *sentences]
+            cause = split_text(split, snapshot, ours=ours, claimed=claimed, view=view)
+            sentences = [extent, cause, *sentences]
         yield Note(
             namespace=use.namespace,
             pod=use.name,

@@ -504,6 +504,8 @@ class ExclusiveCpus(Plugin):
         # A pod that may still choose its NUMA nodes comes last. Otherwise it could take the CPUs beside
         # another pod's devices or running containers.
         settled = holdings.settled(pods)
+        # Count the memory of the containers that keep their CPUs, before that of others is bound.
+        found = sorted(found, key=lambda one: not holdings.cpu_bits(self._running.by_id[one[1].id]))
         for is_settled in (True, False):
             for pod, container in found:
                 if (pod.key in settled) == is_settled:

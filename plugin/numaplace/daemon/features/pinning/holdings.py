@@ -25,11 +25,12 @@ from numaplace.core.model.names import CPU, IdsByResource, PodKey
 from numaplace.core.model.pod import ContainerKind, PodUid
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.degraded import Degraded, needs_all_memory_nodes, placement_faults
-from numaplace.core.pinning.devices import UNATTRIBUTED
+from numaplace.core.pinning.devices import UNATTRIBUTED, Devices, HeldDevices
 from numaplace.core.pinning.ledger import EMPTY, Holding, Ledger, bound_nodes, cpu_state, shared_bits
 from numaplace.core.pinning.lifecycle import (
     assign,
     assign_cpus,
+    counts_only_hugepages,
     fits_reservation,
     is_pinned,
     mask_for_devices,
@@ -37,6 +38,7 @@ from numaplace.core.pinning.lifecycle import (
     needs_plan,
     rerun_init,
     reserve,
+    reserve_hugepages,
     without_finished,
 )
 from numaplace.core.pinning.memory import with_memory_beside_cpus
@@ -44,6 +46,7 @@ from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.plan import ContainerPlan, is_decided_by_scores, plan
 from numaplace.core.pinning.resize import resize
 from numaplace.core.pinning.view import ledger_view
+from numaplace.core.placement.call import PlannedNodes
 from numaplace.core.state.view import NodeView
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
 from numaplace.daemon.features.pinning.pod_lives import PodLives, has_devices
@@ -56,6 +59,7 @@ from numaplace.util.deadline import Deadline, Interrupt
 from numaplace.util.errors import PodRefusedError
 
 BY_CPU = "because it requests whole CPUs"
+RESTART = "restart it if it binds threads or uses hugepages"
 PLAN_SECONDS = 0.15
 """The time limit for a plan while the container runtime, or the webhook for pod bindings, is waiting."""
 
@@ -117,19 +121,38 @@ class Holdings:
 
     def plan_for(
         self, pod: requested.Pod, container: str, *, interrupt: Interrupt, chosen: IdsByResource | None = None
-    ) -> int:
-        """Reserve a pod's CPUs and memory while its devices are chosen; return the container's NUMA mask.
+    ) -> PlannedNodes:
+        """Reserve a pod's CPUs and memory while its devices are chosen; return the container's NUMA nodes.
 
-        The mask is 0 if there is no preference. ``fit`` plans again when the container is created. Raises
-        ``PodRefusedError`` if a strict ``placement.policy`` cannot align the pod.
+        ``fit`` plans again when the container is created. Raises ``PodRefusedError`` if a strict
+        ``placement.policy`` cannot align the pod.
         """
-        if not needs_plan(self.allocator, pod):
-            return 0
+        has_plan, has_pages = needs_plan(self.allocator, pod), counts_only_hugepages(self.allocator, pod)
+        if not (has_plan or has_pages):
+            return PlannedNodes()
         self.lives.planned(pod.uid, pod.key)
         self.release_ended()
         devices, held = self._devices.for_plan(pod)
         if chosen:
             held = {**held, container: {**held.get(container, {}), **chosen}}
+        nodes = PlannedNodes()
+        if has_plan:
+            nodes = self._reserve(pod, container, devices=devices, held=held, interrupt=interrupt)
+        if has_pages:
+            self.ledger = reserve_hugepages(
+                self.allocator,
+                self.ledger,
+                pod,
+                devices=devices,
+                held=held,
+                expected={container: nodes.cpu_mask},
+                at_seconds=self._clock(),
+            )
+        return nodes
+
+    def _reserve(
+        self, pod: requested.Pod, container: str, *, devices: Devices, held: HeldDevices, interrupt: Interrupt
+    ) -> PlannedNodes:
         planned = reserve(
             self.allocator,
             self.ledger,
@@ -152,7 +175,7 @@ class Holdings:
         self._count(pod.uid, [decided])
         if decided.mixed_strategies:
             self._report.mixed_strategies(pod.key, container, decided.options.strategy)
-        return mask_for_devices(self.allocator, planned, container)
+        return PlannedNodes(mask_for_devices(self.allocator, planned, container), decided.equals)
 
     def _count(self, uid: PodUid, plans: Iterable[ContainerPlan]) -> None:
         """Count the choices that scores have decided: one for the pod or each container, as the scope says.
@@ -223,17 +246,18 @@ class Holdings:
         follows = any(masks) and not self._devices.has_unlocated_claims(running.pod)
         running.follows = (masks, named(spec, name).requests.get(CPU, 0)) if follows else None
         if not self.is_pinned(spec, name):
-            self.ledger = before.without([running.key] if holding else [])
+            if follows and counts_only_hugepages(self.allocator, spec):
+                self.lives.holds(running.pod)
+                self._count_memory(running, spec)
+                self.ledger = self.ledger.created(*running.key)
+            elif holding:
+                self.ledger = before.without([running.key])
             self._set_degraded(running, {})
             return
         is_assigned = holding is not None and spec.uid not in before.planned_at
         refused = self._resize(running, spec, device_masks=masks) if is_assigned else ""
         lacking = self._assign(running.pod, spec, name, until_seconds=until_seconds)
-        shares = follows and not self.cpu_bits(running)
-        beside_bits = self.running.beside(self.ledger).get(running.key, 0) if shares else 0
-        self.ledger = with_memory_beside_cpus(
-            self.allocator, self.ledger, spec, named(spec, name), beside_bits=beside_bits
-        )
+        self._count_memory(running, spec)
         holding = self.ledger.holdings[running.key]
         faults = dict(placement_faults(self.allocator, self.ledger, holding, device_mask=union_of(masks)))
         wanted = exclusive_cpus(spec, named(spec, name))
@@ -251,14 +275,29 @@ class Holdings:
             raise PodRefusedError(f"container {name} {clause} (nri.requireExclusiveCPUs is true)")
         running.first_bits = running.first_bits or holding.cpu_bits
         settings = self.allocator.settings
-        lacks_binding = settings.pin_memory and not settings.unbound_memory and not holding.memory
-        if lacks_binding and not needs_all_memory_nodes(self.allocator, spec):
+        binds = settings.pin_memory and not settings.unbound_memory
+        if (
+            binds
+            and not bound_nodes(self.allocator, holding)
+            and not needs_all_memory_nodes(self.allocator, spec)
+        ):
             faults[Degraded.MEMORY] = "takes memory from any NUMA node"
         if lacking:
             self._report.lacks(running.pod, name, lacking)
         if refused:
             self._report.not_resized(running.pod, name, refused)
         self._set_degraded(running, faults)
+
+    def _count_memory(self, running: Running, spec: requested.Pod) -> None:
+        shares = running.follows and not self.cpu_bits(running)
+        self.ledger = with_memory_beside_cpus(
+            self.allocator,
+            self.ledger,
+            spec,
+            named(spec, running.name),
+            beside_bits=self.running.beside(self.ledger).get(running.key, 0) if shares else 0,
+            has_started=running.started,
+        )
 
     def _set_degraded(self, running: Running, faults: Mapping[Degraded, str]) -> None:
         for reason in running.degraded.keys() - faults.keys() - {Degraded.LATE, Degraded.NOT_APPLIED}:
@@ -277,9 +316,7 @@ class Holdings:
         It may not have started yet. But the runtime may already have passed the old cpuset to its process.
         """
         if bits := self.cpu_bits(running):
-            self.degrade(
-                running, Degraded.LATE, f"{clause} ({cpu_list(bits)}); restart it if it binds threads"
-            )
+            self.degrade(running, Degraded.LATE, f"{clause} ({cpu_list(bits)}); {RESTART}")
 
     def is_pinned(self, spec: requested.Pod, name: str) -> bool:
         return is_pinned(self.allocator, spec, named(spec, name))

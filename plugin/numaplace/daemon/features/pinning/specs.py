@@ -13,13 +13,13 @@ from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import Container, Pod, Resources
 from numaplace.core.managers.cpu.bits import bits_of
 from numaplace.core.managers.cpu.static import exclusive_cpus
-from numaplace.core.managers.memory.requests import container_requests, is_placed
 from numaplace.core.model import pod as requested
 from numaplace.core.model.names import CPU, HUGEPAGES_PREFIX, MEMORY, Amounts, IdsByResource, ResourceName
 from numaplace.core.model.pod import PodUid
 from numaplace.core.pinning.annotation import ANNOTATION, from_annotation
 from numaplace.core.pinning.ledger import Holding
 from numaplace.core.pinning.lifecycle import named
+from numaplace.core.pinning.memory import counted_requests
 from numaplace.core.pinning.restore import RunningContainer
 from numaplace.core.state.attribution import Specs
 
@@ -172,7 +172,7 @@ def as_found(spec: requested.Pod, pod: Pod, container: Container) -> RunningCont
         parse_cpulist(resources.mems),
         annotated(pod, container),
         exclusive_cpus(spec, entitled),
-        container_requests(entitled) if is_placed(spec) else {},
+        counted_requests(spec, entitled),
     )
 
 

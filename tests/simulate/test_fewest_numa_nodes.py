@@ -1,0 +1,194 @@
+"""NRI's rule for pods without an aligned place, beside an exhaustive search.
+
+The search uses none of numaplace's code. It knows a generated machine, and what the simulator's JSON says
+that the earlier pods have got. A pod whose memory spans NUMA nodes is deleted at once, because the JSON does
+not say how that memory is divided. The GPUs have no vendor's plugin, which would have the last word.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from itertools import combinations
+from random import Random
+
+import pytest
+from effort import in_chunks
+from numaplace.simulate.simulator.document import step_document
+from numaplace.simulate.simulator.run import Simulator, simulate
+from scenario_cases import parse
+
+GPU, VF, PAGES = "example.com/gpu", "intel.com/sriov_vf", "hugepages-1Gi"
+
+
+class Machine:
+    """2 to 8 unequal NUMA nodes. ``free`` has CPUs, devices and GiB; a twentieth of the memory is kept."""
+
+    def __init__(self, rng):
+        self.nodes = range(rng.randint(2, 8))
+        sockets = rng.choice([count for count in (1, 2, 2, 4) if count <= len(self.nodes)])
+        self.socket = [node * sockets // len(self.nodes) for node in self.nodes]
+        self.cpus, self.free, self.gib = [], [], []
+        self.device = rng.choice((GPU, VF))
+        for node in self.nodes:
+            first, count = sum(map(len, self.cpus)), rng.choice((6, 8, 8, 12))
+            gib, pages = rng.choice((20, 40, 40, 60)), rng.choice((0, 4, 8))
+            self.cpus.append(range(first, first + count))
+            self.gib.append(gib)
+            free = {"cpu": count - (node == 0), "memory": gib * 19 // 20 - pages, PAGES: pages}
+            self.free.append(Counter(free | {self.device: rng.choice((0, 1, 2, 4))}))
+        self.free[-1].update({self.device: 1})
+        self.empty = [free | Counter(cpu=len(cpus)) for free, cpus in zip(self.free, self.cpus, strict=True)]
+
+    def document(self):
+        by_socket = {}
+        for node in self.nodes:
+            by_socket.setdefault(self.socket[node], []).extend(self.cpus[node])
+        return {
+            "numaNodes": [
+                {"id": n, "cpus": f"{cpus[0]}-{cpus[-1]}", "memory": f"{self.gib[n]}Gi"}
+                | {PAGES: f"{self.free[n][PAGES]}Gi"}
+                for n, cpus in enumerate(self.cpus)
+            ],
+            "cpuTopology": {"sockets": {id_: f"{cpus[0]}-{cpus[-1]}" for id_, cpus in by_socket.items()}},
+            "devices": [
+                {"resource": self.device, "numa": n, "ids": [f"{n}.{k}" for k in range(free[self.device])]}
+                for n, free in enumerate(self.free)
+                if free[self.device]
+            ],
+        }
+
+    def request(self, rng):
+        """Return amounts that are each tiny, or up to all that the machine has."""
+        wanted = {}
+        for name in ("cpu", "memory", PAGES, self.device):
+            total = sum(free[name] for free in self.free)
+            amount = rng.randint(0, total // rng.choice((1, 2, 3, 6, 12)))
+            wanted[name] = max(amount, 1) if name in ("cpu", "memory") else amount * rng.randint(0, 1)
+        return {name: amount for name, amount in wanted.items() if amount}
+
+    def extent(self, nodes):
+        return len(nodes), len({self.socket[node] for node in nodes})
+
+    def holding(self, wanted, stock=None):
+        """Return all sets of NUMA nodes that have these amounts, the narrowest first."""
+        sets = (set(some) for size in self.nodes for some in combinations(self.nodes, size + 1))
+        stock = stock or self.free
+        return [
+            nodes
+            for nodes in sets
+            if all(sum(stock[node][name] for node in nodes) >= amount for name, amount in wanted.items())
+        ]
+
+    def has_aligned_place(self, wanted):
+        """Return whether each manager would need equally many NUMA nodes, and that many have room."""
+        kinds = (("cpu",), (self.device,), ("memory", PAGES))
+        parts = [{name: wanted[name] for name in names if name in wanted} for names in kinds]
+        found = [self.holding(wanted), *(self.holding(part, self.empty) for part in parts if part)]
+        return all(found) and len({len(sets[0]) for sets in found}) == 1
+
+    def taken(self, container):
+        """Return the container's CPUs and devices by NUMA node."""
+        taken = [Counter() for _ in self.nodes]
+        for part in filter(None, container["cpus"].split(",")):
+            first, _, last = part.partition("-")
+            for cpu in range(int(first), int(last or first) + 1):
+                taken[next(node for node in self.nodes if cpu in self.cpus[node])]["cpu"] += 1
+        for id_ in container["devices"].get(self.device, {}).get("ids", ()):
+            taken[int(id_.partition(".")[0])][self.device] += 1
+        return taken
+
+
+def creation(name, wanted):
+    amounts = {key: f"{n}Gi" if key in ("memory", PAGES) else n for key, n in wanted.items()}
+    return {"create": {"name": name, "containers": [{"name": "main", **amounts}]}}
+
+
+def judge(machine, wanted, container, memory):
+    """Check one pod. Return whether it had an aligned place."""
+    counted = {name: n for name, n in wanted.items() if memory or name not in ("memory", PAGES)}
+    firm = {name: n for name, n in counted.items() if name != "memory" or memory is True}
+    if not machine.holding({"memory": firm.get("memory", 0)}):
+        del firm["memory"]
+    blocks = {one["type"]: set(one["numa"]) for one in container["memory"]}
+    used = {node for node, taken in enumerate(machine.taken(container)) if taken}
+    used = used.union(*(blocks[name] for name in firm.keys() & {"memory", PAGES}))
+    holding = machine.holding(firm)
+    assert used in holding
+    assert container.get("memoryBound", True) == (not memory or "memory" in firm)
+    if machine.has_aligned_place(counted):
+        assert len(used) == len(holding[0])
+        return True
+    least = min(map(machine.extent, holding))
+    assert machine.extent(used) == least
+    best = [nodes for nodes in holding if machine.extent(nodes) == least]
+    if with_memory := [one for one in machine.holding(counted) if any(nodes <= one for nodes in best)]:
+        assert machine.extent(used.union(*blocks.values())) == min(map(machine.extent, with_memory))
+    return False
+
+
+@pytest.mark.parametrize("memory", [False, "prefer", True])
+@in_chunks(40, size=20, least=10)
+def test_a_pod_gets_the_fewest_numa_nodes_and_then_sockets(seeds, memory):
+    seen = Counter()
+    for seed in seeds:
+        rng = Random(seed)
+        machine = Machine(rng)
+        pods = {f"p{number}": machine.request(rng) for number in range(12)}
+        nri = {"mode": "exclusive", "reservedCPUs": "0", "memory": memory}
+        placement = {"goal": rng.choice(("pack", "spread")), "scope": rng.choice(("pod", "container"))}
+        steps = [step for name in pods for step in (creation(name, pods[name]), {"delete": name})]
+        scenario = parse({"node": machine.document(), "placement": placement | {"nri": nri}, "steps": steps})
+        simulator = Simulator(scenario)
+        for wanted, create, delete in zip(
+            pods.values(), scenario.steps[::2], scenario.steps[1::2], strict=True
+        ):
+            if not machine.holding({name: n for name, n in wanted.items() if name != "memory"}):
+                continue
+            step = step_document(simulator.play(create, number=0))
+            if not step["admitted"]:
+                assert step["reason"] in ("OutOfmemory", f"OutOf{PAGES}")
+                continue
+            [container] = step["containers"]
+            seen[judge(machine, wanted, container, memory)] += 1
+            if any(len(block["numa"]) > 1 for block in container["memory"]):
+                simulator.play(delete, number=0)
+                continue
+            for free, taken in zip(machine.free, machine.taken(container), strict=True):
+                free.subtract(taken)
+            for block in container["memory"]:
+                machine.free[block["numa"][0]][block["type"]] -= block["size"] >> 30
+    assert min(seen[True], seen[False]) >= len(seeds) / 2
+
+
+def last_container(steps, *, memory="prefer", gpus=()):
+    """Play the steps under pack on two sockets, each with two NUMA nodes of 32 CPUs and 128 GiB."""
+    node = {
+        "numaNodes": [{"id": n, "cpus": f"{32 * n}-{32 * n + 31}", "memory": "128Gi"} for n in range(4)],
+        "distances": [[10, 12, 32, 32], [12, 10, 32, 32], [32, 32, 10, 12], [32, 32, 12, 10]],
+        "cpuTopology": {"sockets": {0: "0-63", 1: "64-127"}},
+        "devices": [{"resource": GPU, "numa": n, "ids": [f"{n}.{k}"]} for k, n in enumerate(gpus)],
+    }
+    nri = {"mode": "exclusive", "reservedCPUs": "0", "memory": memory}
+    steps = [creation(f"p{number}", wanted) for number, wanted in enumerate(steps)]
+    scenario = parse(
+        {"node": node, "placement": {"goal": "pack", "scope": "pod", "nri": nri}, "steps": steps}
+    )
+    return step_document(simulate(scenario).steps[-1])["containers"][0]
+
+
+@pytest.mark.parametrize("memory", [False, "prefer", True])
+def test_a_large_pod_takes_the_empty_socket(memory):
+    last = last_container([{"cpu": 24, "memory": 48}, {"cpu": 48, "memory": 64}], memory=memory)
+    assert last["cpus"] == "64-111"
+
+
+@pytest.mark.parametrize("memory", ["prefer", True])
+def test_memory_spills_within_the_socket_of_its_gpu(memory):
+    last = last_container([{"cpu": 4, "memory": 150, GPU: 1}], memory=memory, gpus=[3])
+    assert (last["cpus"], last["memory"][0]["numa"]) == ("96-99", [2, 3])
+
+
+def test_gpus_are_divided_if_that_saves_the_pod_a_numa_node():
+    steps = [{"cpu": 31, "memory": 1}, {"cpu": 48, "memory": 1, GPU: 2}]
+    last = last_container(steps, gpus=[0, 0, 2, 3])
+    assert (last["cpus"], last["devices"][GPU]["numa"]) == ("64-87,96-119", [2, 3])
