@@ -77,8 +77,9 @@ def _ready(seen: DaemonFact) -> Finding:
             "not-ready",
             f"the daemon is not ready: {seen.text}",
             f"{seen.url}/readyz: status {seen.status}",
-            "fix the problems that the checks registration and other-plugins report; the daemon's log says "
-            "why a registration failed",
+            "a new daemon waits for up to two minutes until it can steer (docs/gate.md#after-a-nodes-start). "
+            "If this lasts, fix the problems that the checks registration and other-plugins report; the "
+            "daemon's log says why a registration failed",
         )
     versions = {sample.labels.get("version", "") for sample in seen.values("numaplace_build_info")}
     other = (
