@@ -1,101 +1,124 @@
-"""A node with 24 DPDK pods is reset without a drain. Their replacements arrive in one burst."""
+"""Pending pods arrive in one burst after a boot or an upgrade, while the daemon's network comes up late."""
 
 from __future__ import annotations
 
+import contextlib
 import random
 import time
-from collections import Counter
-from pathlib import Path
 
 import pytest
-from cluster.gated import MARKER, PODS, setting
-from life.programs import start_scripted
+from cluster.builds import built
+from cluster.gated import MARKER, gated_cluster, setting
+from cluster.late_node import LateNode, late_worker
 
 RESETS, REPLICAS = int(setting("RESETS", "3")), 24
-POOLS = {f"intel.com/pool_{pool}": {f"vf-{pool}-{n}": n % 2 for n in range(64)} for pool in range(4)}
+KUBELETS = ("kubelet", "older_kubelet")
 POOL = "intel.com/pool_0"
 DPDK = {"cpu": 2, "memory": "128Mi", POOL: 1}
+DATABASE = {"cpu": 4, "memory": "128Mi", MARKER: 1}
 EVEN = ([12, 12], [13, 11], [11, 13])
 
-
-class Node:
-    """Each of its two NUMA nodes has room for all pods. The daemon attaches to the SR-IOV plugin."""
-
-    def __init__(self, cluster):
-        self.cluster, self.worker = cluster, cluster.add_worker(2, cpus_each=64)
-        self.directory = Path(self.worker.kubelet.paths["devicePluginDirectory"])
-        self.worker.daemon.wait_ready()
-        self.worker.reload(resources=[], relay={"attach": True})
-        self.start_plugin()
-
-    def start_plugin(self):
-        self.plugin = start_scripted(
-            "sriov", POOLS, directory=self.directory, folder=self.cluster.plane.folder
-        )
-
-    def reset(self):
-        """Return when only the kubelet runs again. It rejects the pods, because they lack their devices."""
-        for program in (self.worker.kubelet, self.worker.daemon, self.plugin):
-            program.kill()
-        self.worker.runtime.reset()
-        # A real node's resets are days apart, and so make no crash loop.
-        (self.directory / "numaplace/attached-crashes").unlink(missing_ok=True)
-        self.worker.kubelet.start()
-
-    def start_daemon(self):
-        self.worker.daemon.start()
-        self.worker.daemon.wait_ready()
-
-    def wait_for_replacements(self):
-        self.cluster.wait(lambda: not self.cluster.phases()["Running"], "the kubelet to reject the pods")
-
-    def pods_by_numa_node(self):
-        cluster = self.cluster
-        cluster.wait(lambda: cluster.phases()["Running"] == REPLICAS, "the pods", detail=cluster.phases)
-        homes = Counter(POOLS[POOL][vf] for held in self.worker.held().values() for vf in held.devices[POOL])
-        print(f"{homes[0]} + {homes[1]}; {cluster.phases()}; {self.worker.metric('turn_requests_total')}")
-        cluster.api.delete(f"{PODS}?fieldSelector=status.phase=Failed")
-        return [homes[0], homes[1]]
+pytestmark = pytest.mark.timeout(300 * RESETS)
 
 
 @pytest.fixture(scope="module")
-def node(gated_session):
-    made = Node(gated_session)
-    yield made
-    made.plugin.kill()
+def gated_session():
+    with gated_cluster(built("scratch"), workers=[late_worker(built(one)) for one in KUBELETS]) as cluster:
+        yield cluster
 
 
-def test_the_kubelet_alone_fills_the_first_numa_node(gated, node):
-    gated.deploy("unmarked", DPDK, replicas=REPLICAS)
-    assert node.pods_by_numa_node() == [REPLICAS, 0]
+@pytest.fixture(scope="module")
+def nodes(gated_session):
+    with contextlib.ExitStack() as stack:
+        yield {
+            kubelet: stack.enter_context(contextlib.closing(LateNode(gated_session, worker)))
+            for kubelet, worker in zip(KUBELETS, gated_session.workers, strict=True)
+        }
 
 
-@pytest.mark.timeout(300 * RESETS)
-def test_the_replacements_are_spread_if_the_daemon_starts_first(gated, node):
+@pytest.fixture
+def node(nodes, gated):
+    return nodes["kubelet"]
+
+
+@pytest.fixture(params=KUBELETS)
+def each_node(request, nodes, gated):
+    return nodes[request.param]
+
+
+def test_the_kubelet_alone_fills_the_first_numa_node(node):
+    node.deploy(DPDK, replicas=REPLICAS)
+    assert node.pods_by_numa_node(REPLICAS) == [REPLICAS, 0]
+
+
+def test_the_replacements_of_dpdk_pods_are_spread_whenever_their_plugin_starts(node):
     chance, ends = random.Random(int(setting("SEED", "1"))), []
-    gated.deploy("dpdk", DPDK | {MARKER: 1}, replicas=REPLICAS)
-    assert node.pods_by_numa_node() in EVEN
+    node.deploy(DPDK | {MARKER: 1}, replicas=REPLICAS)
+    assert node.pods_by_numa_node(REPLICAS) in EVEN
     for _ in range(RESETS):
         node.reset()
-        node.start_daemon()
-        node.wait_for_replacements()
-        time.sleep(chance.uniform(0, 10))
-        node.start_plugin()
-        ends.append(node.pods_by_numa_node())
+        with node.late_api_server():
+            node.worker.daemon.start()
+            time.sleep(chance.uniform(0, 15))
+            node.start_plugin()
+            ends.append(node.pods_by_numa_node(REPLICAS))
     assert all(one in EVEN for one in ends), ends
 
 
 def test_a_cordon_until_the_daemon_is_ready_lets_a_late_daemon_choose_all_devices(gated, node):
     """The advice of docs/production.md, for pods without the marker, which do not wait for the daemon."""
-    gated.deploy("unmarked", DPDK, replicas=REPLICAS)
-    node.pods_by_numa_node()
+    node.deploy(DPDK, replicas=REPLICAS)
+    node.pods_by_numa_node(REPLICAS)
     gated.kubectl("cordon", node.worker.name)
     node.reset()
-    node.wait_for_replacements()
     node.start_plugin()
-    path = f"/api/v1/nodes/{node.worker.name}"
-    gated.wait(lambda: gated.api.get(path)["status"]["allocatable"][POOL] != "0", "the node to offer VFs")
-    node.start_daemon()
-    gated.kubectl("uncordon", node.worker.name)
-    node.pods_by_numa_node()
+    gated.wait(lambda: node.offers(POOL), "the node to offer VFs")
+    with node.late_api_server():
+        node.start_daemon()
+        gated.kubectl("uncordon", node.worker.name)
+        node.pods_by_numa_node(REPLICAS)
     assert node.worker.metric("decisions_total").total() == REPLICAS
+
+
+@pytest.mark.parametrize("late", ["certificate", "api_server"])
+def test_databases_are_spread_after_a_boot(each_node, late):
+    node, ends = each_node, []
+    node.deploy(DATABASE, replicas=8)
+    node.pods_by_numa_node(8)
+    for _ in range(RESETS):
+        node.reset(as_new=late == "certificate")
+        node.start_plugin()
+        with node.late_certificate() if late == "certificate" else node.late_api_server():
+            node.worker.daemon.start()
+            ends.append(node.pods_by_numa_node(8))
+    assert ends == [[4, 4]] * RESETS
+
+
+def test_databases_are_spread_after_an_upgrade_whose_new_daemon_is_late(gated, each_node):
+    node, ends, rejections = each_node, [], len(each_node.worker.rejections())
+    for _ in range(RESETS):
+        with node.late_api_server():
+            node.upgrade()
+            node.deploy(DATABASE, replicas=8)
+            ends.append(node.pods_by_numa_node(8))
+        gated.clear()
+    assert (ends, node.worker.rejections()[rejections:]) == ([[4, 4]] * RESETS, [])
+
+
+@pytest.mark.parametrize("program", ["daemon", "kubelet"])
+def test_after_a_restart_of_one_program_the_marker_does_not_wait_for_the_network(gated, each_node, program):
+    """The Node may still offer the marker, so a delay would get the pods rejected."""
+    node, worker = each_node, each_node.worker
+    rejections = len(worker.rejections())
+    with node.no_api_server():
+        if program == "daemon":
+            worker.daemon.terminate()
+            gated.wait(lambda: not worker.shown_devices().get(MARKER), "the kubelet to notice the exit")
+            worker.daemon.start()
+        else:
+            worker.kubelet.restart_with({})
+        gated.wait(lambda: worker.shown_devices().get(MARKER), "the marker", detail=worker.daemon.tail)
+        node.deploy(DATABASE, replicas=8)
+        node.pods_by_numa_node(8)
+    assert worker.rejections()[rejections:] == []
+    worker.daemon.wait_ready()
