@@ -13,7 +13,8 @@ of the request. Each of these criteria breaks the ties of those above it:
 3. The least distance, and then the fewest NUMA nodes whose CPUs later pods with devices will need.
 4. The strategy's score, and then the lowest ids.
 
-A machine has at most 1,023 sets (``allocator.MOST_NUMA_NODES``). Each resource is checked once for each set.
+A machine has at most 1,023 sets (``allocator.MAX_PINNED_NUMA_NODES``). Each resource is checked once for each
+set.
 """
 
 from __future__ import annotations

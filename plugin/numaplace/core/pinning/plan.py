@@ -240,7 +240,7 @@ class _Admission:
             self._cpu = NearCpus(allocator, self._followed, home=home)
         self._cpu.state = cpu_state(allocator, ledger)
         self._memory = NearMemory(allocator, ledger, devices=self._devices, cpus=self._cpu)
-        # Memory that is not to be bound is not lacking if it fits nowhere.
+        # Under ``nri.memory: prefer``, memory that fits nowhere is no fault.
         lacking_memory = {} if settings.unbound_memory and lacking is not None else lacking
         managers += [
             _Manager(self._cpu, lacking, interrupt),

@@ -53,7 +53,7 @@ class Rule(StrEnum):
     """The kubelet has no such rule. Only ``core.placement`` chooses in this way."""
     LOWEST_ID = "lowest-id"
     WITHOUT_CPUS = "without-cpus"
-    """Nor has it this rule, which is that of ``core.steering.wanted``."""
+    """Only steering has this rule (``core.steering.wanted``)."""
 
 
 class Comparison(NamedTuple):

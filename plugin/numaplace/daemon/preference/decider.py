@@ -221,7 +221,7 @@ class Decider:
         try:
             decision = await self._decide(call)
         except PodRefusedError as refused:
-            self._log.warning("a pod is refused", resource=call.resource, why=str(refused))
+            self._log.warning("a pod is rejected", resource=call.resource, why=str(refused))
             raise
         except Exception as exc:  # noqa: BLE001 - an error here would fail the pod
             late = isinstance(exc, TimeoutError)

@@ -117,7 +117,7 @@ def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
     if HandoverState.UNLOCKED in _handover_states(seen):
         yield Finding.warning(
             "handover-unlocked",
-            "the daemon does not hold its handover locks: its next upgrade may reject pods",
+            "the daemon cannot use its lock files, so pods may be rejected during its next upgrade",
             "numaplace_handover_state is unlocked",
             f"the daemon's log has the reason; it must be able to create and lock files below "
             f"{facts.directory.path / OWN_DIRECTORY}",
@@ -149,7 +149,7 @@ def _metric_findings(seen: DaemonFact) -> Iterator[Finding]:
         shown = (f"{one.labels['resource']} {one.labels['reason']}: {one.value:.0f}" for one in fallbacks)
         yield Finding.warning(
             "fallbacks-used",
-            "some responses were sent without a decision or without live state; all were valid",
+            "some pods got valid devices that may not follow the strategy",
             f"numaplace_fallbacks_total since the daemon's start: {', '.join(shown)}",
             "the reasons stale and snapshot mean that PodResources was slow or unavailable. The reason "
             "deadline means that the decision took too long. To allow more time for both, raise deadline in "

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from numaplace.adapters.kubelet.config.model import MOST_NUMA_NODES, KnownKubelet, steering_node
+from numaplace.adapters.kubelet.config.model import MAX_STEERED_NUMA_NODES, KnownKubelet, steering_node
 from numaplace.adapters.kubelet.config.read import USUAL_FILE, KubeletSettings
 from numaplace.adapters.kubelet.versions import untested_text
 from numaplace.api.steering import Steering
@@ -202,7 +202,7 @@ def judged(facts: Facts) -> Finding | None:
 def _not_predicted(numa_nodes: int) -> str:
     """Return the advice for a kubelet whose policy is known, but whose decisions cannot be predicted."""
     harmless = "to leave the choice of NUMA nodes to the kubelet, set strategy: none for this node"
-    if numa_nodes > MOST_NUMA_NODES:
+    if numa_nodes > MAX_STEERED_NUMA_NODES:
         return f"{harmless}. To apply the strategy, {POLICY_NONE}"
     return (
         f"{harmless}. To apply the strategy, drain the node, correct the named setting if necessary, and "

@@ -150,7 +150,7 @@ async def test_a_policy_refuses_what_cannot_be_aligned(node: Node) -> None:
     async with node.serving("exclusive", **policy) as served:
         refused = await node.site.kubelet.admit(spec("wide", 9, {VF: 1}))
         fits = await node.site.kubelet.admit(spec("fits", 6, {VF: 1}))
-        assert [line["resource"] for line in served.log.events("a pod is refused")] == [VF]
+        assert [line["resource"] for line in served.log.events("a pod is rejected")] == [VF]
     assert not refused.admitted
     assert "pod default/wide cannot be aligned on this node" in refused.message
     assert fits.admitted

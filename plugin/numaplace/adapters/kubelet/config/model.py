@@ -35,7 +35,7 @@ NOT_PREDICTED_GATES = (
 )
 """Feature gates, off by default, under which the kubelet's managers differ from our reimplementation."""
 
-MOST_NUMA_NODES = 10
+MAX_STEERED_NUMA_NODES = 10
 """The largest number of NUMA nodes for which the kubelet is modelled.
 
 The managers try every set of NUMA nodes, so each further NUMA node doubles the time of a prediction. The
@@ -205,9 +205,9 @@ def _memory(settings: KubeletSettings, allocatable: Allocatable, topology: NumaT
 
 
 def _check_numa_node_count(topology: NumaTopology) -> None:
-    if len(topology.nodes) > MOST_NUMA_NODES:
+    if len(topology.nodes) > MAX_STEERED_NUMA_NODES:
         raise InputError(
-            f"{len(topology.nodes)} NUMA nodes are too many to predict: the limit is {MOST_NUMA_NODES}"
+            f"{len(topology.nodes)} NUMA nodes are too many to predict: the limit is {MAX_STEERED_NUMA_NODES}"
         )
 
 
