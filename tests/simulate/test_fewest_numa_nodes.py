@@ -182,6 +182,18 @@ def test_a_large_pod_takes_the_empty_socket(memory):
     assert last["cpus"] == "64-111"
 
 
+def test_no_cpu_is_assigned_twice_on_unequal_sockets():
+    """After the first pod, the larger socket has as many free CPUs as the average socket has in all."""
+    node = {
+        "numaNodes": [{"id": n, "cpus": f"{8 * n}-{8 * n + 7}", "memory": "32Gi"} for n in range(3)],
+        "cpuTopology": {"sockets": {0: "0-15", 1: "16-23"}},
+    }
+    placement = {"goal": "pack", "nri": {"mode": "exclusive", "reservedCPUs": "0"}}
+    steps = [creation(f"p{cpus}", {"cpu": cpus, "memory": 1}) for cpus in (3, 20)]
+    played = simulate(parse({"node": node, "placement": placement, "steps": steps})).steps
+    assert [step_document(one)["containers"][0]["cpus"] for one in played] == ["1-3", "4-23"]
+
+
 @pytest.mark.parametrize("memory", ["prefer", True])
 def test_memory_spills_within_the_socket_of_its_gpu(memory):
     last = last_container([{"cpu": 4, "memory": 150, GPU: 1}], memory=memory, gpus=[3])

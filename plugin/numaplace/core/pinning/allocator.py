@@ -1,11 +1,12 @@
 """The fixed inputs of CPU and memory allocation: hardware, reservations and settings.
 
 The CPU and memory managers are ports of the kubelet's (``core.managers.cpu``, ``core.managers.memory``), with
-the same option names. They differ from the kubelet's managers in three ways:
+the same option names. They differ from the kubelet's managers in four ways:
 
 - Reserving CPUs is optional.
 - On each NUMA node, ``shared_min`` CPUs stay in the shared pool, so that no container is left without CPUs.
 - They respect the host's restrictions, such as isolated or offline CPUs (``HostLimits``).
+- On unequal sockets or cores, they never assign a CPU twice (``CpuTopology.exact_units``).
 
 Names that end in ``_bits`` are sets of CPUs, as bit masks.
 """
@@ -138,7 +139,7 @@ def allocator_for(
         allowed = ", ".join(PLACEMENT_POLICIES)
         raise InputError(f"invalid placement policy {settings.policy.value!r}: must be one of {allowed}")
     topology = _within_limit(topology, cpus.numa.keys(), settings.max_numa_nodes)
-    policy = _cpu_policy(cpus, settings, limits, reserved_millicores)
+    policy = _cpu_policy(replace(cpus, exact_units=True), settings, limits, reserved_millicores)
     usable = cpus.all_bits & ~bits_of(limits.excluded)
     pool = policy.initial_state().default_bits & usable
     if not pool:

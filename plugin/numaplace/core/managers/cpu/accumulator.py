@@ -9,7 +9,7 @@ the unit more than once, and so does this code.
 Kubelets before 1.38 compare the free CPUs of a socket or core with the average size of all sockets or cores.
 If the numbers are equal, they consider the unit free, and take all its CPUs. Where cores or sockets are
 unequal (hybrid processors, offline CPUs), the kubelet can therefore assign CPUs that are not available, even
-those of another container. This code does the same.
+those of another container. This code does the same, except where numaplace itself assigns the CPUs.
 """
 
 from __future__ import annotations
@@ -156,7 +156,7 @@ class Accumulator:
     def _free_units(self, ids: Iterable[int], level: Level, *, average: int) -> list[int]:
         """Return the free sockets or cores (``isSocketFree``, ``isCoreFree``)."""
         free = self.free
-        if self.since_1_38:
+        if self.since_1_38 or self.topology.exact_units:
             return [one for one in ids if level[one] & ~free == 0]
         return [one for one in ids if (free & level[one]).bit_count() == average]
 

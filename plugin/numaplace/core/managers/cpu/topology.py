@@ -59,7 +59,8 @@ class CpuTopology:
     """The CPUs of a node; make it with ``CpuTopology.of``.
 
     The ``num_`` fields can differ from a count of ``details``. The kubelet takes the numbers of sockets,
-    cores and CPUs from cAdvisor, and derives average sizes from them.
+    cores and CPUs from cAdvisor, and derives average sizes from them. With ``exact_units``, a socket or core
+    counts as free only if all its CPUs are, whatever the average (``accumulator``).
     """
 
     details: Mapping[int, CpuDetail]
@@ -80,6 +81,7 @@ class CpuTopology:
     uncore_in_numa: Nested
     cores_in_uncore: Nested
     numa_masks: tuple[MaskSize, ...]
+    exact_units: bool = False
 
     @classmethod
     def of(
