@@ -203,6 +203,9 @@ async def test_a_waiting_daemon_that_stops_leaves_no_trace(site):
 
 
 async def test_a_reloaded_waiting_daemon_replaces_a_killed_one(site):
+    async def is_waiting():
+        return "waiting" in (await fetch(int(http["address"].split(":")[1]), "/readyz"))[1]
+
     async with forked_daemon(site.write(site.document(resources=ONLY_VF), "first.yaml")) as first:
         await site.registered(VF)
         http = http_anywhere()
@@ -211,7 +214,7 @@ async def test_a_reloaded_waiting_daemon_replaces_a_killed_one(site):
             site.write(site.document(http=http))
             second.send(signal.SIGHUP)
             await second.wait_line(lambda line: line["event"] == "reloaded", timeout_seconds=LIMIT_SECONDS)
-            assert "waiting" in (await fetch(int(http["address"].split(":")[1]), "/readyz"))[1]
+            await until(is_waiting)
             assert len(site.kubelet.registrations) == 1
             first.send(signal.SIGKILL)
             await until(lambda: len(site.kubelet.registrations) == 3)
