@@ -176,11 +176,12 @@ def _attempt(
     machine: Machine, built: Mapping[str, Path], folder: Path, *, logs: GuestLogs
 ) -> Iterator[Guest]:
     folder.mkdir(parents=True)
-    disk, control, console = folder / "disk", folder / "qmp", folder / "console.log"
-    with disk.open("wb") as file:
-        file.truncate(DISK_MIB << 20)
-    content = ("-d", str(machine.disk_content)) if machine.disk_content else ()
-    subprocess.run(["mkfs.ext4", "-q", "-F", *content, str(disk)], check=True)
+    disk, control, console = machine.kept_disk or folder / "disk", folder / "qmp", folder / "console.log"
+    if not disk.exists():
+        with disk.open("wb") as file:
+            file.truncate(DISK_MIB << 20)
+        content = ("-d", str(machine.disk_content)) if machine.disk_content else ()
+        subprocess.run(["mkfs.ext4", "-q", "-F", *content, str(disk)], check=True)
     ports = dict(zip((AGENT_PORT, POD_RESOURCES_PORT, KUBELET_PORT, DAEMON_PORT), free_ports(4), strict=True))
     arguments = command(machine, built, disk=disk, control=control, ports=ports)
     modules = built["packages"] / "root/usr/lib/x86_64-linux-gnu/qemu"

@@ -56,6 +56,8 @@ class Machine:
     # The first content of the writable disk. init.sh lays its ``files`` over the root directory, and mounts
     # its ``var/lib/containerd``.
     disk_content: Path | None = None
+    # The writable disk's file, if it shall outlast this guest. A later guest can then boot with it.
+    kept_disk: Path | None = None
     more_kernel_arguments: str = ""
 
     @property

@@ -150,10 +150,13 @@ class GuestNode:
 
     def start(self, options: KubeletOptions) -> None:
         """Start a kubelet, after removing the checkpoints of the previous one's managers."""
+        self.guest.agent.shell(f"rm -f {STATE}/*_manager_state")
+        self.resume(options)
+
+    def resume(self, options: KubeletOptions) -> None:
+        """Start a kubelet with the checkpoints that the disk has."""
         agent = self.guest.agent
-        agent.shell(
-            f"mkdir -p {MANIFESTS} /run/volumeplugins; rm -f {STATE}/*_manager_state {log_path('kubelet')}"
-        )
+        agent.shell(f"mkdir -p {MANIFESTS} /run/volumeplugins; rm -f {log_path('kubelet')}")
         self.options = options
         agent.write(
             CONFIGURATION, yaml.safe_dump(_configuration(options, systemd=self.guest.machine.systemd))
