@@ -109,9 +109,9 @@ class GuestCluster:
     def inspect(self, flags: str = "") -> str:
         return self.shell(f"kubectl numaplace inspect {_PATIENCE} {WORKER.name} {flags}").out
 
-    def log(self, pod: Json, *, restarts: int = 0) -> str:
-        """Return a pod's output after that many restarts. ``kubectl logs`` would keep the guest busy."""
-        path = f"/var/log/pods/*_{pod['metadata']['uid']}/*/{restarts}.log"
+    def log(self, pod: Json) -> str:
+        """Return a pod's output before any restart. ``kubectl logs`` would keep the guest busy."""
+        path = f"/var/log/pods/*_{pod['metadata']['uid']}/*/0.log"
         return container_output(self.guest.agent.read(path))
 
     def wait_until_calm(self) -> None:

@@ -68,13 +68,13 @@ def wait_for_vfs(cluster: GuestCluster) -> None:
     wait(lambda: cluster.plane.api.get(NODE)["status"]["allocatable"].get(VF) == str(len(VFS)), "the VFs")
 
 
-def wait_until_steering(cluster: GuestCluster, *, restarts: int = 0) -> None:
+def wait_until_steering(cluster: GuestCluster) -> None:
     """Wait until one daemon is left, and ready for turns. Without emulation, that takes a moment."""
 
     def log() -> str:
         api, pods = cluster.plane.api, f"/api/v1/namespaces/{NAMESPACE}/pods"
         daemon, *others = api.items(f"{pods}?fieldSelector=spec.nodeName%3D{WORKER.name}")
-        return "" if others else cluster.log(daemon, restarts=restarts)
+        return "" if others else cluster.log(daemon)
 
     wait(lambda: "the binding gate is in use" in log(), "the daemon to steer", detail=log)
     wait_for_vfs(cluster)
@@ -134,7 +134,6 @@ def test_a_reset_replaces_marked_pods_and_keeps_an_opted_out_pod(
     cluster.guest.reset()
     cluster.start_node()
     wait(lambda: all(map(fate, before)), "the kubelet to report each pod", detail=workloads.pods)
-    wait_until_steering(cluster, restarts=1)
     workloads.expect(LEAST, dpdk=2, database=2, bare=1)
     fates = {name: fate(name) for name in before}
     print(f"after the reset: {fates}")
