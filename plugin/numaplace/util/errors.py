@@ -117,6 +117,14 @@ class PeerError(NumaplaceError):
         self.code = code
         super().__init__(message)
 
+    @property
+    def is_lasting(self) -> bool:
+        """Whether the request lacks a permission or its target does not exist, so that waiting is useless.
+
+        401 does not last: a kubelet responds with it while it cannot reach the API server.
+        """
+        return self.code in ("403", "404")
+
 
 class AllocationError(NumaplaceError):
     """A resource manager cannot allocate a container's devices, CPUs or memory.

@@ -117,7 +117,7 @@ async def fetch_configz(
     try:
         urls = _kubelet_urls(await _fetch_status(client, node_name))
     except PeerError as error:
-        if error.code not in ("403", "404"):
+        if not error.is_lasting:
             raise
     for url in urls:
         try:

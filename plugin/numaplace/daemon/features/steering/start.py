@@ -59,6 +59,6 @@ class Start:
         try:
             is_starting = await cluster.peers.is_starting(account)
         except PeerError as error:
-            return "" if error.code in ("403", "404") else f"the gate's pods cannot be listed: {error}"
+            return "" if error.is_lasting else f"the gate's pods cannot be listed: {error}"
         # Without an aligning policy, a pod that is bound past the gate gets the same NUMA nodes.
         return "the gate has no ready replica" if is_starting and (probe.awaited or probe.aligns) else ""
