@@ -71,8 +71,9 @@ def reserve(
 ) -> PodPlan:
     """Plan a pod while the kubelet allocates this container's devices.
 
-    If the plan has a ``refusal``, the caller must reject the pod. Otherwise the caller keeps the plan's
-    ledger.
+    The plan's ledger has the pod's *reservation*: holdings that keep other pods away until ``assign``
+    replaces them. If the plan has a ``refusal``, the caller must reject the pod. Otherwise the caller keeps
+    the plan's ledger.
     """
     held, unlocated = _with_init_devices(allocator, pod, container, devices=devices, held=held)
     without_resources = {
@@ -114,10 +115,10 @@ def reserve_hugepages(
     expected: Mapping[str, int],
     at_seconds: float,
 ) -> Ledger:
-    """Count such a pod's hugepages beside its devices, before its containers are created.
+    """Reserve the hugepages of a pod without pinned containers, on the NUMA nodes of its devices.
 
-    Otherwise the next pod of a burst would get its devices where these hugepages still seem free.
-    ``expected`` has the NUMA mask of a container that is about to get its first devices.
+    Otherwise the next pod of a burst would get its devices where these hugepages still seem free. For a
+    container that has no devices yet, ``expected`` has the NUMA mask of those that it is about to get.
     """
     ledger = _without_reservation(ledger, pod)
     for container in pod.in_order:
@@ -135,11 +136,12 @@ def reserve_hugepages(
 def _with_init_devices(
     allocator: Allocator, pod: Pod, container: str, *, devices: Devices, held: HeldDevices
 ) -> tuple[HeldDevices, set[str]]:
-    """Add the devices of the init containers before this container; also return those that cannot be planned.
+    """Return ``held`` with the earlier init containers' devices, and the init containers that lack theirs.
 
-    During the admission, no init container has run yet, so each still needs its CPUs and memory. But a List
-    does not show an init container's devices. They are known if the pod has no others of that resource. Under
-    the scope ``pod``, any of the pod's devices can stand for them, because all containers get one affinity.
+    An init container's CPUs must be planned beside its devices, but PodResources lists no init containers.
+    Later containers reuse those devices, so they can often be inferred. For example, if an init container
+    requests one GPU and the whole pod holds one GPU, that is the init container's. If the pod holds two, its
+    GPU is unknown. Under the scope ``pod``, either can stand for it, because all containers get one affinity.
     """
     completed, unlocated, by_pod = dict(held), set(), allocator.settings.scope is Scope.POD
     for name in _finished_before(pod, container):
@@ -222,8 +224,9 @@ def fits_reservation(
 ) -> bool:
     """Return whether the pod's reservation can replace a plan that has timed out.
 
-    ``masks`` has the NUMA nodes of each container's leading devices. A holding may have more NUMA nodes than
-    they, if it is too large for them, or fewer, if it has fewer CPUs than devices.
+    It can if each container's reserved CPUs are beside the devices that the container really got. ``masks``
+    has the NUMA nodes of each container's leading devices. The CPUs may be on more NUMA nodes than the
+    devices, as with 40 CPUs and one VF, or on fewer, as with one CPU and eight GPUs.
     """
     reserved = ledger.of_pod(pod.uid)
     if pod.uid not in ledger.planned_at or container not in reserved:
