@@ -85,10 +85,7 @@ async def test_the_second_daemon_is_ready_and_changes_nothing_until_the_first_on
     before = site.kubelet.endpoints
     async with site.serving(wait=False, http=http_anywhere(), gate=gate) as new:
         await new.listed(1)
-        assert await new.page("/readyz") == (
-            200,
-            "ready; waiting for the other daemon on this node to stop\n",
-        )
+        assert await new.says() == "ready; waiting for the other daemon on this node to stop\n"
         assert [one["part"] for one in json.loads((await new.page("/state"))[1])["off"]] == ["handover"]
         assert (state(new), site.kubelet.endpoints) == ("waiting", before)
         for devices, verdict in (({VF: 1}, "unavailable"), ({}, "allow")):
@@ -98,7 +95,7 @@ async def test_the_second_daemon_is_ready_and_changes_nothing_until_the_first_on
             await old.aclose()
         assert (pods.rejected, state(new), new.log.troubles) == ([], "serving", [])
         assert new.count("numaplace_decisions_total") > 0
-        assert await new.page("/readyz") == (200, "ready\n")
+        assert await new.says() == "ready\n"
 
 
 async def test_the_second_daemon_is_not_ready_before_it_can_use_the_api_server(site, api, monkeypatch):
@@ -108,15 +105,12 @@ async def test_the_second_daemon_is_not_ready_before_it_can_use_the_api_server(s
         await may_import.wait()
         await do_import(self)
 
-    async def is_ready():
-        return (await new.page("/readyz"))[0] == 200
-
     monkeypatch.setattr(ApiClient, "_import", import_slowly)
     async with site.serving(), site.serving(wait=False, http=http_anywhere(), env=env_of(site, api)) as new:
         status, text = await new.page("/readyz")
         assert (status, text.partition(":")[0]) == (503, "the kubelet's configuration is not known yet")
         may_import.set()
-        await until(is_ready)
+        await new.says()
         assert new.node.services.cluster.client.is_imported
 
 

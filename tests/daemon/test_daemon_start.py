@@ -66,16 +66,8 @@ async def node(root, api):
         yield Booted(site, api)
 
 
-async def says(served, words, status=503):
-    async def is_said():
-        code, text = await served.page("/readyz")
-        return code == status and words in text
-
-    await until(is_said, f"/readyz to say {words!r}")
-
-
 async def ready(served):
-    await says(served, "ready", 200)
+    await served.says("ready")
 
 
 @pytest.mark.parametrize(("call", "status"), [("configz", 500), ("configz", 401), ("objects", 503)])
@@ -83,7 +75,7 @@ async def test_the_marker_comes_when_pods_can_be_steered_and_devices_come_at_onc
     cause = "the kubelet's configuration is not known yet: kubelet.configFile is not set; "
     node.api.refuse[call] = status
     async with node.daemon() as served:
-        await says(served, DELAYED + cause)
+        await served.says(DELAYED + cause, status=503)
         await node.site.registered(GPU)
         assert not node.offers_marker
         off = json.loads((await served.page("/state"))[1])["off"]
@@ -99,7 +91,7 @@ async def test_the_marker_waits_for_a_gate_that_is_starting_too(node):
     node.set_gate(ready=False)
     async with node.daemon() as served:
         await until(lambda: served.node.services.probe.aligns)
-        await says(served, DELAYED + "the gate has no ready replica")
+        await served.says(DELAYED + "the gate has no ready replica", status=503)
         assert not node.offers_marker
         node.set_gate(ready=True)
         await ready(served)
@@ -128,7 +120,7 @@ async def test_a_lasting_refusal_delays_nothing_and_is_retried_soon(node, status
 async def test_after_two_minutes_the_marker_comes_anyway_and_the_log_says_why(node):
     node.api.refuse["configz"] = 500
     async with node.daemon() as served:
-        await says(served, "configz cannot be read")
+        await served.says("configz cannot be read", status=503)
         served.clock.skip(LONGEST_SECONDS)
         await ready(served)
         assert node.offers_marker
@@ -150,7 +142,7 @@ async def test_after_a_restart_of_the_daemon_the_marker_comes_at_once_and_readin
     await until(lambda: not node.offers_marker)
     async with node.daemon() as served:
         await until(lambda: node.offers_marker)
-        await says(served, "configz cannot be read")
+        await served.says("configz cannot be read", status=503)
         served.clock.skip(STARTING_SECONDS)
         await ready(served)
 
@@ -167,7 +159,7 @@ async def test_after_a_reboot_the_marker_waits_again_also_for_a_second_daemon(no
     node.api.refuse["configz"] = 500
     for _ in range(2):
         async with node.daemon() as served:
-            await says(served, DELAYED)
+            await served.says(DELAYED, status=503)
             await node.site.registered(GPU)
             assert not node.offers_marker
 
@@ -180,7 +172,7 @@ async def test_an_upgrade_waits_until_the_new_daemon_can_steer_or_for_half_a_min
         os.utime(node.site.kubelet.device_plugins_dir / OWN_DIRECTORY / RECORD, (1, 1))
         node.api.refuse["configz"] = 500
         async with node.daemon() as new:
-            await says(new, "configz cannot be read")
+            await new.says("configz cannot be read", status=503)
             if outage_ends:
                 node.api.refuse.clear()
             else:
@@ -199,6 +191,6 @@ async def test_the_watch_of_pods_resumes_as_soon_as_the_kubelet_is_known(node, m
     node.api.refuse |= {"objects": 503, "list": 503}
     async with node.daemon() as served:
         await until(lambda: served.node.services.cluster.responded)
-        await says(served, "configz cannot be read")
+        await served.says("configz cannot be read", status=503)
         node.api.refuse.clear()
         await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)

@@ -49,14 +49,6 @@ async def second_daemon(node, api, mode):
             yield new, old.aclose
 
 
-async def until_readyz(served, status, text=""):
-    async def matches():
-        found = await served.page("/readyz")
-        return found[0] == status and text in found[1]
-
-    await until(matches)
-
-
 @pytest.mark.parametrize(
     ("grace_seconds", "left_seconds", "is_slow"),
     [(1800, 1800, True), (1800, 1, True), (31, 31, True), (30, 30, False), (1800, 0, False), (0, 0, False)],
@@ -89,27 +81,27 @@ ENDS = {
 async def test_a_waiting_daemon_is_unready_while_a_pod_terminates_slowly(node, api, mode, end):
     put(api)
     async with second_daemon(node, api, mode) as (new, _):
-        await until_readyz(new, 200)
+        await new.says()
         put(api, grace=1800)
-        await until_readyz(new, 503, "pod default/db is terminating")
+        await new.says("pod default/db is terminating", status=503)
         assert (await page(new))["reason"] == "another daemon serves this node"
         ENDS[end](api)
-        await until_readyz(new, 200)
+        await new.says()
 
 
 async def test_without_nri_a_terminating_pod_delays_nothing(node, api):
     put(api, grace=1800)
     async with second_daemon(node, api, "off") as (new, _):
         await until(lambda: new.knows("db"))
-        await until_readyz(new, 200, WAITING)
+        await new.says(WAITING)
 
 
 async def test_unknown_pods_delay_the_handover_only_during_the_start(node, api):
     api.verbs["pods"] = []
     async with second_daemon(node, api, "follow") as (new, _):
-        await until_readyz(new, 503, "has not listed the node's pods")
+        await new.says("has not listed the node's pods", status=503)
         new.clock.skip(STARTING_SECONDS)
-        await until_readyz(new, 200)
+        await new.says()
 
 
 async def test_if_the_old_daemon_exits_anyway_the_new_one_connects_and_says_why_it_waits(node, api):
@@ -125,7 +117,7 @@ async def test_if_the_old_daemon_exits_anyway_the_new_one_connects_and_says_why_
             assert not (await page(new))["connected"]
         await until(lambda: new.count("numaplace_nri_connected") == 1)
         assert (await page(new))["reason"] == ""
-        await until_readyz(new, 200)
+        await new.says()
 
 
 async def test_the_old_daemons_own_stop_does_not_delay_the_registration_that_it_waits_for(
@@ -134,7 +126,7 @@ async def test_the_old_daemons_own_stop_does_not_delay_the_registration_that_it_
     monkeypatch.setattr("numaplace.daemon.features.pinning.feature.CONNECT_SECONDS", 3600)
     put(api, grace=15)
     async with second_daemon(node, api, "exclusive") as (new, stop_old), node.runtime.stopping():
-        await until_readyz(new, 200)
+        await new.says()
         await stop_old()
-        await until_readyz(new, 200, "ready\n")
+        await new.says("ready\n")
         assert not (await page(new))["connected"]

@@ -15,7 +15,7 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import ResourceName
 from personas import AMD, INTEL, NVIDIA, SMARTER, SQUAT, SRIOV, Exit, Vendor
-from relay_site import QUICK, SILENT_SECONDS, RelaySite, relay_site, settled, soon
+from relay_site import QUICK, SILENT_SECONDS, RelaySite, relay_site, soon
 
 REPAIRED = "a vendor's device plugin lists invalid devices, which were removed"
 ALL = (NVIDIA, AMD, INTEL, SRIOV, SQUAT, SMARTER)
@@ -502,8 +502,7 @@ async def test_a_restarted_daemon_is_ready_with_the_devices_of_plugins_that_are_
         await soon(lambda: memory.exists() and json.loads(memory.read_text())["vendors"])
     await plugin.kill()
     async with relay.serving(accept=["*"], resources=[], http=http_anywhere()) as served:
-        while (await served.page("/readyz"))[0] != 200:
-            await settled()
+        await served.says()
         # The list has been sent; on a busy machine the kubelet reads it a moment later.
         await relay.at_kubelet(INTEL.resource)
         await relay.listening()
