@@ -161,7 +161,10 @@ class Workloads:
             verdicts["network-status"] = {VFS[vf] for vf in vfs}
             verdicts["hugepages"] = set(map(int, re.findall(r"N(\d+)=[1-9]", pages)))
             verdicts |= {f"testpmd's {part}": set(sockets) for part, sockets in output.sockets.items()}
-        assert all(one == {numa} for one in verdicts.values()), f"{name} belongs on NUMA {numa}: {verdicts}"
+        assert all(one == {numa} for one in verdicts.values()), (
+            f"{name} belongs on NUMA {numa}: {verdicts}\n"
+            + self._cluster.shell("kubectl get events --field-selector source=numaplace").out
+        )
 
     def check_forwarding(self) -> None:
         for name, numa in self.homes().items():
