@@ -114,6 +114,20 @@ async def test_a_refusal_while_nothing_is_withheld_is_not_ours(site, api):
         assert served.steering_status.trips == 0
 
 
+async def test_a_refusal_by_the_next_kubelet_is_not_ours(site, api):
+    """A kubelet admits its running pods again at its start, and never saw the former kubelet's lists."""
+    async with steered(site, env=env_of(site, api)) as served:
+        await watching(served)
+        await placed(site, "p0", {GPU: 1})
+        assert hidden(site, GPU) == {0}
+        await site.kubelet.stop()
+        await until(lambda: not served.exposure.withheld)
+        refuse(api, "p0", {GPU: 1})
+        created(api, "next", {GPU: 1})
+        await until(lambda: served.knows("next"))
+        assert served.steering_status.trips == 0
+
+
 async def test_pods_of_the_node_count_as_requests_where_refusals_are_seen(site, api):
     async with steered(site, env=env_of(site, api), steering=NO_DECLARED) as served:
         await watching(served)

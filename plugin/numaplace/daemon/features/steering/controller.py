@@ -141,6 +141,7 @@ class SteeringController:
         self.quiescence.active()
         self.suspension.kubelet_lost()
         self.publish_true_topology(refused(Reason.KUBELET_STARTED))
+        self.publisher.kubelet_lost()
 
     def kubelet_returned(self) -> None:
         self.quiescence.active()

@@ -154,6 +154,10 @@ class Publisher:
         since = self._clock() - self._times.blame_seconds
         return any(one in self.withheld or self._ended.get(one, since) > since for one in resources)
 
+    def kubelet_lost(self) -> None:
+        """Forget the withheld topology, which cannot cause a rejection by the next kubelet."""
+        self._ended.clear()
+
     def _publish(self, withheld: Withheld, *, recorded_too: bool = False) -> None:
         for resource in self.withheld.keys() - withheld.keys():
             self._ended[resource] = self._clock()
