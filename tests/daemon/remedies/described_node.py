@@ -27,7 +27,7 @@ from numaplace.daemon.features.steering.turns.waits import STARTING_SECONDS
 from numaplace.demo.emulator import ContainerSpec
 from personas import NVIDIA
 from relay_site import relay_site
-from steering_site import hidden
+from steering_site import decided, hidden
 from turn_requests import manifest, post, request, turn
 from vendor_server import VendorServer
 from waiting import LIMIT_SECONDS
@@ -258,6 +258,13 @@ class DescribedNode(VendorServer):
     def _has_list(self, resource):
         """Return whether the kubelet has received a list of the resource's devices."""
         return resource in self._registered
+
+    async def forget_turns(self):
+        """Leave steering with the memory of a restarted daemon, and wait for its first decision."""
+        steerer = self.served.steerer
+        steerer.mode = steerer._new_mode()
+        steerer.wake()
+        await until(lambda: decided(self.served), "steering to decide")
 
     async def _page(self, path):
         return json.loads((await self.served.page(path))[1])

@@ -57,7 +57,7 @@ async def test_the_pods_are_the_same_after_a_restart(root):
     async with described_node(root, STORY, {"pods": pods}) as node:
         await run_unannounced(node, "older")
         await assert_named(node, "by-chance", "missed", "older")
-        node.served.steerer.mode = node.served.steerer._new_mode()
+        await node.forget_turns()
         await assert_named(node, "by-chance", "missed", "older")
         for name in ("by-chance", "missed", "older"):
             await node.delete(name)

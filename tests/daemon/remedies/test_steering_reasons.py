@@ -111,7 +111,7 @@ async def test_pods_that_an_init_container_places_are_named_while_they_run(root,
     copying = MARKED | {"init": {GPU: 1}}
     async with described_node(root, SPREAD, {"pods": {"first": copying, "second": copying}}) as node:
         if forgets_turns:
-            node.served.steerer.mode = node.served.steerer._new_mode()
+            await node.forget_turns()
         # The kubelet's choice for the first pod was also the strategy's, which only its turn shows.
         expected = "default/first, default/second" if forgets_turns else "default/second"
         assert (await node.warnings())["steering placed-by-init-container"]["detail"] == expected
