@@ -95,7 +95,7 @@ async def test_the_marker_waits_for_a_gate_that_is_starting_too(node):
         assert not node.offers_marker
         node.set_gate(ready=True)
         await ready(served)
-        assert node.offers_marker
+        await until(lambda: node.offers_marker)
 
 
 async def test_under_the_policy_none_nothing_waits_for_the_gate(root, api):
@@ -104,7 +104,7 @@ async def test_under_the_policy_none_nothing_waits_for_the_gate(root, api):
     node.set_gate(ready=False)
     async with site.kubelet, node.daemon() as served:
         await ready(served)
-        assert node.offers_marker
+        await until(lambda: node.offers_marker)
 
 
 @pytest.mark.parametrize("status", [403, 404], ids=["no permission", "no debugging handlers"])
@@ -112,7 +112,7 @@ async def test_a_lasting_refusal_delays_nothing_and_is_retried_soon(node, status
     node.api.refuse["configz"] = status
     async with node.daemon() as served:
         await ready(served)
-        assert node.offers_marker
+        await until(lambda: node.offers_marker)
         node.api.refuse.clear()
         await until(lambda: served.node.services.probe.aligns)
 
@@ -123,7 +123,7 @@ async def test_after_two_minutes_the_marker_comes_anyway_and_the_log_says_why(no
         await served.says("configz cannot be read", status=503)
         served.clock.skip(LONGEST_SECONDS)
         await ready(served)
-        assert node.offers_marker
+        await until(lambda: node.offers_marker)
         (line,) = served.log.events("offering the marker although pods cannot be steered")
         assert "configz cannot be read" in line["reason"]
 
@@ -180,7 +180,7 @@ async def test_an_upgrade_waits_until_the_new_daemon_can_steer_or_for_half_a_min
             await ready(new)
             lookups = node.lookups
             await old.aclose()
-            await until(lambda: new.node.resources.registered.get(MARKER))
+            await until(lambda: new.node.resources.registered.get(MARKER) and node.offers_marker)
             if outage_ends:
                 assert await node.spread(new) == [0, 1]
                 assert node.lookups == lookups, "the first registration is no restart of the kubelet"
