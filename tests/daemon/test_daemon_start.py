@@ -54,6 +54,12 @@ class Booted:
     def lookups(self):
         return sum(path.endswith("/configz") for _, path, _ in self.api.requests)
 
+    async def ready_with_marker(self, served):
+        """A ready daemon has registered the marker. Its device list reaches the kubelet a moment later."""
+        await ready(served)
+        assert served.node.resources.registered[MARKER]
+        await until(lambda: self.offers_marker)
+
     async def spread(self, served):
         pods = [spec(name, box(devices={MARKER: 1})) for name in "ab"]
         return [numa for one in pods for numa in await bind(self.site, served, one)]
@@ -94,8 +100,7 @@ async def test_the_marker_waits_for_a_gate_that_is_starting_too(node):
         await served.says(DELAYED + "the gate has no ready replica", status=503)
         assert not node.offers_marker
         node.set_gate(ready=True)
-        await ready(served)
-        await until(lambda: node.offers_marker)
+        await node.ready_with_marker(served)
 
 
 async def test_under_the_policy_none_nothing_waits_for_the_gate(root, api):
@@ -103,16 +108,14 @@ async def test_under_the_policy_none_nothing_waits_for_the_gate(root, api):
     node = Booted(site, api)
     node.set_gate(ready=False)
     async with site.kubelet, node.daemon() as served:
-        await ready(served)
-        await until(lambda: node.offers_marker)
+        await node.ready_with_marker(served)
 
 
 @pytest.mark.parametrize("status", [403, 404], ids=["no permission", "no debugging handlers"])
 async def test_a_lasting_refusal_delays_nothing_and_is_retried_soon(node, status):
     node.api.refuse["configz"] = status
     async with node.daemon() as served:
-        await ready(served)
-        await until(lambda: node.offers_marker)
+        await node.ready_with_marker(served)
         node.api.refuse.clear()
         await until(lambda: served.node.services.probe.aligns)
 
@@ -122,8 +125,7 @@ async def test_after_two_minutes_the_marker_comes_anyway_and_the_log_says_why(no
     async with node.daemon() as served:
         await served.says("configz cannot be read", status=503)
         served.clock.skip(LONGEST_SECONDS)
-        await ready(served)
-        await until(lambda: node.offers_marker)
+        await node.ready_with_marker(served)
         (line,) = served.log.events("offering the marker although pods cannot be steered")
         assert "configz cannot be read" in line["reason"]
 
