@@ -21,6 +21,10 @@ from virtual_time import monotonic
 
 PATIENCE_SECONDS = 60.0
 
+# Like the kubelet's, each connection stands alone. In grpcio's shared subchannel pool, it would inherit the
+# back-off of an earlier connection that found the same socket path without a server.
+_DIAL_OPTIONS = (("grpc.default_authority", "localhost"), ("grpc.use_local_subchannel_pool", 1))
+
 
 class Registered:
     """An accepted registration: its request, the plugin's options, and the device lists received so far."""
@@ -77,9 +81,7 @@ class KubeletSide(dp_rpc.RegistrationServicer):
         self.attempts += 1
         if self.refuse:
             await context.abort(grpc.StatusCode.UNKNOWN, self.refuse)
-        channel = aio.insecure_channel(
-            f"unix:{self.directory / request.endpoint}", options=[("grpc.default_authority", "localhost")]
-        )
+        channel = aio.insecure_channel(f"unix:{self.directory / request.endpoint}", options=_DIAL_OPTIONS)
         self._channels.append(channel)
         stub = dp_rpc.DevicePluginStub(channel)
         options = await stub.GetDevicePluginOptions(dp.Empty(), timeout=PATIENCE_SECONDS)

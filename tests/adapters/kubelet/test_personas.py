@@ -154,6 +154,19 @@ async def test_it_waits_for_a_kubelet(root: Path, vendor: Vendor, registrations:
     await kubelet.stop()
 
 
+async def test_a_failed_connection_to_its_socket_does_not_refuse_the_next_registration(
+    root: Path, kubelet: KubeletSide
+) -> None:
+    """The kubelet dials anew for each registration, so no back-off of an earlier connection applies."""
+    request = pb.RegisterRequest(version="v1beta1", endpoint=SMARTER.socket, resource_name=SMARTER.resource)
+    async with open_channel(root / "kubelet.sock") as channel:
+        with pytest.raises(aio.AioRpcError, match="failed to connect"):
+            await rpc.RegistrationStub(channel).Register(request)
+    async with persona_of(SMARTER, root) as persona:
+        await persona.until(lambda: persona.registered)
+        assert persona.registrations == [Outcome.ACCEPTED]
+
+
 async def test_refused_amd_tries_three_times_and_others_go_on(root: Path, kubelet: KubeletSide) -> None:
     kubelet.refuse = "no"
     async with persona_of(AMD, root) as amd, persona_of(SQUAT, root) as squat:
