@@ -60,6 +60,18 @@ async def test_a_kubelet_that_replaces_only_its_own_socket_is_noticed(short_dir,
     await other.stop()
 
 
+async def test_an_open_stream_of_the_previous_kubelet_is_no_handover(short_dir, kubelet):
+    """A busy daemon can see the new kubelet's socket before it sees the end of the previous stream."""
+    plugin = Plugin(short_dir, times=RegistrationTimes(stable_seconds=3600))
+    restarted = KubeletSide(short_dir)
+    async with running(plugin):
+        await settled(kubelet, plugin, registrations=1)
+        await restarted.start()
+        await settled(restarted, plugin, registrations=1)
+        assert not plugin.registrar.is_provisional
+    await restarted.stop()
+
+
 async def test_a_late_notice_about_the_same_kubelet_is_no_restart(short_dir, kubelet):
     plugin = Plugin(short_dir)
     async with running(plugin):

@@ -133,6 +133,7 @@ class Registrar:
         self._chance = chance
         self._clock = clock
         self._server: PluginServer | None = None
+        self._accepted_by: SocketIdentity | None = None
         self._prepared: PluginServer | None = None
         self._registered = False
         self._registrations = 0
@@ -234,7 +235,10 @@ class Registrar:
         """Register, and wait until the registration is lost; return whether to skip the back-off."""
         pattern = f"{socket_prefix(self._handler.resource)}*.sock"
         former = self._server
-        overlaps = (former is not None and former.streams > 0) or some_listener(
+        # After a restart, the previous kubelet's stream may still seem open. The new kubelet cannot confuse
+        # that server with the next, because it has never seen it.
+        is_watched = former is not None and former.streams > 0 and self._accepted_by == kubelet
+        overlaps = is_watched or some_listener(
             self._watch.directory, pattern, but=None if former is None else former.path
         )
         may_need_repair = overlaps and not self._is_repairing
@@ -308,6 +312,7 @@ class Registrar:
         if not await self._try_step(server, self._register_unless_socket_lost(server, kubelet)):
             return None
         former, self._server = self._server, server
+        self._accepted_by = kubelet
         self._registered = True
         self._registrations += 1
         self._on_registered(self._handler.resource, True, server.path.name)  # noqa: FBT003
