@@ -30,13 +30,13 @@ async def node(root):
         yield Node(site, runtime)
 
 
-def put(api, *, grace=None, phase="Running", uid="uid-db"):
-    """Publish the pod ``DB``. With ``grace``, it has just been deleted."""
-    metadata = {"namespace": "default", "name": "db", "uid": uid}
+def put(api, *, name="db", grace=None, phase="Running", uid="uid-db", spec_grace=30):
+    """Publish a pod. With ``grace``, it has just been deleted."""
+    metadata = {"namespace": "default", "name": name, "uid": uid}
     if grace is not None:
         deadline = datetime.fromtimestamp(time.time() + grace, UTC)
         metadata |= {"deletionTimestamp": f"{deadline:%FT%TZ}", "deletionGracePeriodSeconds": grace}
-    spec = {"nodeName": NODE, "containers": [{"name": "main"}]}
+    spec = {"nodeName": NODE, "containers": [{"name": "main"}], "terminationGracePeriodSeconds": spec_grace}
     api.put({"metadata": metadata, "spec": spec, "status": {"phase": phase}})
 
 
@@ -72,7 +72,6 @@ def test_the_pod_with_the_latest_deadline_is_named():
 ENDS = {
     "removed": lambda api: api.delete(*DB),
     "kept by a finalizer": lambda api: put(api, grace=1800, phase="Succeeded"),
-    "deleted again with a short period": lambda api: put(api, grace=1),
     "replaced": lambda api: put(api, uid="next"),
 }
 
@@ -87,6 +86,21 @@ async def test_a_waiting_daemon_is_unready_while_a_pod_terminates_slowly(node, a
         assert (await page(new))["reason"] == "another daemon serves this node"
         ENDS[end](api)
         await new.says()
+
+
+@pytest.mark.parametrize(
+    ("spec_grace", "deletions"),
+    [(1800, (1800, 1)), (1800, (1,)), (1800, (0,)), (30, (1800, 1))],
+    ids=["--now", "before the daemon started", "--force with a finalizer", "after --grace-period"],
+)
+async def test_a_second_deletion_does_not_end_the_wait(node, api, spec_grace, deletions):
+    put(api, grace=deletions[0], spec_grace=spec_grace)
+    async with second_daemon(node, api, "follow") as (new, _):
+        await until(lambda: new.knows("db"))
+        put(api, grace=deletions[-1], spec_grace=spec_grace)
+        put(api, name="later", uid="uid-later")
+        await until(lambda: new.knows("later"))
+        await new.says("pod default/db is terminating, for at most 1", status=503)
 
 
 async def test_without_nri_a_terminating_pod_delays_nothing(node, api):
