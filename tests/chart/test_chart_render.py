@@ -355,7 +355,9 @@ def test_without_an_endpoint_there_are_no_probes() -> None:
         ({"updateStrategy": {"rollingUpdate": {"maxUnavailable": 0}}}, 1, 0),
         ({"image": {**MINIMAL["image"], "tag": "0.1.0"}}, 0, 1),
         ({"image": {**MINIMAL["image"], "tag": "0.10.0"}}, 1, 0),
-        ({"config": {"nri": {"mode": "exclusive"}}}, 0, 1),
+        ({"config": {"nri": {"mode": "exclusive"}}}, 1, 0),
+        ({"config": {"nri": {"mode": "follow"}}}, 1, 0),
+        ({"config": {"nri": {"mode": "off"}}}, 0, 1),
     ],
 )
 def test_updates_surge_unless_the_values_or_the_daemon_forbid_it(tmp_path, values, surge, unavailable):

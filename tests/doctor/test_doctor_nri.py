@@ -60,7 +60,9 @@ async def test_a_rollout_that_waits_is_a_warning_and_no_lost_connection(running:
     )
     daemon = DaemonFact("", 503, "pod default/db is terminating", samples, nri=NriStatus("follow"))
     findings = examine(replace(await running.facts(**FOLLOW), daemon=daemon))
-    Report(findings).warning("daemon", "handover-waiting", "default/db")
+    advice = Report(findings).warning("daemon", "handover-waiting", "default/db").advice
+    assert "--force" in advice
+    assert "maxSurge" in advice
     assert not [one for one in findings if one.check in ("nri", "daemon") and one.level is Level.PROBLEM]
 
 

@@ -11,14 +11,16 @@
 {{/*
 (list ROOT CONFIG) -> the DaemonSet's updateStrategy, as JSON. Kubernetes requires exactly one of maxSurge and
 maxUnavailable to be above 0, so the missing one follows from the given one. Without either, only daemons with
-resources surge: others cause no rejections, and those of version 0.1 have no socket that shows them to the next daemon.
+resources or NRI surge: the restart of others rejects no pod and stalls no runtime. Daemons of version 0.1 have no
+socket that shows them to the next daemon.
 */}}
 {{- define "numaplace.updateStrategy" -}}
 {{- $root := index . 0 -}}
 {{- $strategy := dict "type" $root.Values.updateStrategy.type -}}
 {{- if eq $strategy.type "RollingUpdate" -}}
 {{- $given := $root.Values.updateStrategy.rollingUpdate | default dict -}}
-{{- $surge := and (include "numaplace.serves" (index . 1)) (not (include "numaplace.oldImage" $root)) -}}
+{{- $acts := or (include "numaplace.serves" (index . 1)) (include "numaplace.nri" (index . 1)) -}}
+{{- $surge := and $acts (not (include "numaplace.oldImage" $root)) -}}
 {{- if not (kindIs "invalid" $given.maxSurge) -}}
 {{- $surge = include "numaplace.nonZero" $given.maxSurge -}}
 {{- else if not (kindIs "invalid" $given.maxUnavailable) -}}

@@ -103,8 +103,10 @@ def _handover(facts: Facts, seen: DaemonFact) -> Iterator[Finding]:
             "handover-waiting",
             f"the rollout waits on this node: {seen.text}",
             f"{seen.url}/readyz: status {seen.status}",
-            "the old daemon still serves the node, and the rollout continues by itself. If some pod is "
-            "always terminating there, see docs/upgrade.md#with-nri",
+            "the old daemon still serves the node, and the rollout continues by itself. Do not delete "
+            "the terminating pod with --force: no other container could start until it has exited. To let "
+            "other nodes go ahead, raise the chart's updateStrategy.rollingUpdate.maxSurge. If some pod is "
+            "always terminating on this node, see docs/upgrade.md#with-nri",
         )
     elif is_waiting(seen):
         yield Finding.warning(
