@@ -8,29 +8,39 @@ RUNS   := $(VENV)/.runs
 STAMP  := $(VENV)/.installed
 UV     := $(BIN)/python requirements/uv_as_pip.py
 INSTALL := $(UV) pip install --quiet --python $(BIN)/python
+# Lets an installation finish what an interrupted one has begun.
+REPAIR := $(PYTHON) requirements/half_installed.py $(VENV)
 # More processes gain little, and each takes memory. In a container, nproc also counts cores beyond its CPU limit.
-CORES  := $(shell cores=$$(nproc); echo $$((cores < 8 ? cores : 8)))
+CORES  := $(shell cores=$$(nproc 2>/dev/null || echo 1); echo $$((cores < 8 ? cores : 8)))
 
-.PHONY: demo test coverage chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-managers e2e-operators e2e-short e2e-vendors check fix bench study proto schema lock lowest record clean
+.DELETE_ON_ERROR:
+.PHONY: demo linux test coverage chart collect tutorial e2e e2e-cluster e2e-guest e2e-kind e2e-kubelets e2e-managers e2e-operators e2e-short e2e-vendors check fix bench study proto schema lock lowest record clean
 
-# pip installs only uv, which installs the rest several times faster.
+# pip installs only uv, which installs the rest several times faster. An existing environment may be the user's own,
+# so it is never emptied. `venv` writes `activate` last.
 $(BIN)/uv: requirements/installer.lock
-	$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "numaplace needs Python 3.11 or newer, this is " + sys.version.split()[0])'
-	$(PYTHON) -m venv $(VENV)
-	$(BIN)/pip --quiet --disable-pip-version-check install --require-hashes -r $<
-	touch $@
+	@$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "numaplace needs Python 3.11 or newer, this is " + sys.version.split()[0])'
+	@echo 'Preparing the Python environment $(VENV) ...'
+	@$(REPAIR)
+	@if [ -e $(BIN)/activate ]; then $(BIN)/python -I -m ensurepip --default-pip >/dev/null; else $(PYTHON) -m venv $(VENV); fi
+	@$(BIN)/python -m pip --quiet --disable-pip-version-check install --require-hashes -r $<
+	@touch $@
 
 # What numaplace needs to run, and no more: `make demo` is quick on a machine that has nothing yet.
 $(RUNS): requirements/run.lock requirements/build.lock pyproject.toml | $(BIN)/uv
-	$(INSTALL) --require-hashes -r requirements/run.lock -r requirements/build.lock
-	$(INSTALL) --no-build-isolation --no-deps --editable .
-	touch $@
+	@echo 'Installing numaplace and its dependencies into $(VENV); the first time, this can take a minute ...'
+	@$(REPAIR)
+	@$(INSTALL) --require-hashes -r requirements/run.lock -r requirements/build.lock
+	@$(INSTALL) --no-build-isolation --no-deps --editable .
+	@touch $@
 
 # Tests start many processes that write no bytecode. numaplace imports none of the generated Kubernetes classes.
 $(STAMP): $(RUNS) requirements/dev.lock | $(BIN)/uv
-	$(INSTALL) --require-hashes -r requirements/dev.lock
-	$(BIN)/python -m compileall -q -j $(CORES) -x '/kubernetes/.*client/(api|models)/[^_]' $(VENV)/lib
-	touch $@
+	@echo 'Installing the tools for tests and checks into $(VENV) ...'
+	@$(REPAIR)
+	@$(INSTALL) --require-hashes -r requirements/dev.lock
+	@$(BIN)/python -m compileall -q -j $(CORES) -x '/kubernetes/.*client/(api|models)/[^_]' $(VENV)/lib
+	@touch $@
 
 demo: $(RUNS)
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/numaplace demo
@@ -43,10 +53,14 @@ WORKERS ?= $(shell echo $$(($(CORES) + $(EXTRA_WORKERS))))
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
 PARALLEL := -n $(WORKERS) --dist loadfile
 
+# Stops before the installation, whose tools would be of no use.
+linux:
+	@$(PYTHON) tests/linux_only.py
+
 # T: files or directories, with pytest's options if needed. A part runs in one process, which starts sooner.
 # NUMAPLACE_TEST_SEEDS=1 runs every test with all seeds and examples, as .ci/run does (tests/effort.py). With T, 1 is
 # the default.
-test: $(STAMP)
+test: linux $(STAMP)
 ifdef T
 	NUMAPLACE_TEST_SEEDS=$${NUMAPLACE_TEST_SEEDS:-1} $(PYTEST) $(T)
 else ifdef NUMAPLACE_TEST_SEEDS

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
+import linux_only  # noqa: F401
 import pytest
 from _pytest.runner import runtestprotocol
 from effort import EFFORT, examples

@@ -1,5 +1,10 @@
-"""``make`` installs with uv, from where pip would install."""
+"""``make`` installs with uv, from where pip would install, and finishes an interrupted installation."""
 
+from pathlib import Path
+
+import pytest
+
+from requirements.half_installed import forget_incomplete
 from requirements.uv_as_pip import pip_settings, uv_environment
 
 
@@ -37,3 +42,30 @@ def test_without_settings_only_the_certificates_of_requests_are_added():
     environment = uv_environment({}, {"REQUESTS_CA_BUNDLE": "/requests.pem"})
     assert environment["SSL_CERT_FILE"] == "/requests.pem"
     assert not environment.keys() & {"UV_DEFAULT_INDEX", "UV_INDEX", "UV_FIND_LINKS"}
+
+
+def install(environment: Path, name: str) -> Path:
+    info = environment / f"lib/python3.11/site-packages/{name}-1.0.dist-info"
+    info.mkdir(parents=True)
+    files = [f"{name}.py", f"{info.name}/INSTALLER", f"{info.name}/RECORD"]
+    for file in files:
+        (info.parent / file).touch()
+    (info / "RECORD").write_text("".join(f"{file},,\n" for file in [*files, f"__pycache__/{name}.pyc"]))
+    return info
+
+
+INTERRUPTIONS = {
+    "before the list of files": lambda info: (info / "RECORD").unlink(),
+    "before the scripts": lambda info: (info / "RECORD").write_text(f"{info.name}/RECORD,,\n"),
+    "before a module": lambda info: (info.parent / f"{info.name.partition('-')[0]}.py").unlink(),
+}
+
+
+@pytest.mark.parametrize("interrupt", INTERRUPTIONS.values(), ids=INTERRUPTIONS)
+@pytest.mark.parametrize("name", ["pip", "uv", "PyYAML", "prometheus_client", "numaplace"])
+def test_only_our_incomplete_packages_are_installed_again(tmp_path, name, interrupt):
+    half, whole, users = (install(tmp_path, one) for one in (name, "grpcio", "of_the_user"))
+    interrupt(half)
+    interrupt(users)
+    forget_incomplete(tmp_path)
+    assert set(half.parent.glob("*.dist-info")) == {whole, users}
