@@ -107,12 +107,11 @@ async def test_whoever_puts_one_in_never_waits_and_one_too_many_is_dropped(
 async def test_what_passes_is_tried_again(api: FakeApiServer, client: ApiClient) -> None:
     api.refuse["events"] = 503
     async with Sent(client).running() as sent:
+        # The sender's pauses take no time, so it could give up between two polls of ``until``.
+        sent.slept = lambda: len(sent.sleeps) == 3 and api.refuse.clear()
         sent.sender.put(NOTE)
-        await until(lambda: len(sent.failures) >= 3)
-        assert sent.results == []
-        del api.refuse["events"]
-        await until(lambda: sent.results == ["sent"])
-    assert sent.sleeps[:3] == [1.0, 2.0, 4.0]
+        await until(lambda: sent.results)
+    assert (sent.results, len(sent.failures), sent.sleeps) == (["sent"], 3, [1.0, 2.0, 4.0])
 
 
 async def test_an_old_event_is_given_up() -> None:
