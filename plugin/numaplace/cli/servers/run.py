@@ -12,9 +12,11 @@ from numaplace.adapters.kubelet.attach_records import pending_records
 from numaplace.cli.console import Console, command_parser
 from numaplace.config.load import Loaded, likely_plugin_directories, load_config
 from numaplace.config.settings import CONFIG_FILE_ENV, DEPRECATED_FLAGS, settings
+from numaplace.config.yamlfile.files import is_stream
 from numaplace.core.attaching import Plugin
 from numaplace.daemon.watchdog.link import running_watchdog
 from numaplace.daemon.watchdog.program import recover
+from numaplace.util.errors import InputError
 from numaplace.util.heap import give_back, importing, keep_freed
 
 STARTED_SECONDS = 2.0
@@ -59,6 +61,8 @@ def config_loader(arguments: Namespace, env: Mapping[str, str]) -> Callable[[], 
 def _sources(arguments: Namespace, env: Mapping[str, str]) -> tuple[Path | None, dict[str, str | None]]:
     values: dict[str, str | None] = vars(arguments)
     name = values.get("config") or env.get(CONFIG_FILE_ENV)
+    if name and is_stream(name):
+        raise InputError(f"--config: {name}: must be a regular file, because the daemon reads it again")
     flags = {setting.key: values.get(setting.key) for setting in settings() if setting.flag}
     flags |= {flag: values.get(flag) for flag in DEPRECATED_FLAGS}
     return Path(name) if name else None, flags

@@ -6,12 +6,15 @@ The *goals* are ``pack``, which fills one NUMA node first, and ``spread``, which
 from __future__ import annotations
 
 import asyncio
+import sys
 from argparse import ArgumentParser
 from collections.abc import Sequence
 from contextlib import aclosing
 
 from numaplace.cli.console import Console, add_output_option, command_parser
 from numaplace.cli.output.table import WIDTH, tables_fit
+from numaplace.util.errors import InputError
+from numaplace.util.manual import with_installed_paths
 
 
 def parser() -> ArgumentParser:
@@ -25,7 +28,7 @@ def parser() -> ArgumentParser:
     command.add_argument(
         "--verbose",
         action="store_true",
-        help="also show the reason for each choice, a run without a strategy, and a run with weights",
+        help="also show the reason for each choice, a run without a goal, and a run with weights",
     )
     add_output_option(command)
     return command
@@ -33,6 +36,11 @@ def parser() -> ArgumentParser:
 
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
+    if sys.platform != "linux":
+        example = with_installed_paths("numaplace simulate docs/examples/story-4.yaml")
+        raise InputError(
+            f"the demo needs Linux, because it starts the daemon; simulate and explain work here: {example}"
+        )
     with tables_fit(min(console.width or WIDTH, WIDTH)):
         return asyncio.run(_demo(console, arguments.output, verbose=arguments.verbose))
 

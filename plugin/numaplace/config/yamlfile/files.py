@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import stat
 import sys
+from contextlib import nullcontext
 
 from numaplace.util.errors import ConfigError
 
 _CHUNK_BYTES = 1 << 16
+_INHERITED = re.compile(r"/dev/stdin|/(dev|proc/self)/fd/\d+")
 
 
 def read_regular(path: str | os.PathLike[str], *, max_bytes: int, follow: bool = True) -> bytes:
@@ -33,19 +36,29 @@ def read_regular(path: str | os.PathLike[str], *, max_bytes: int, follow: bool =
         os.close(descriptor)
 
 
-def read_given(file: str | os.PathLike[str], *, max_bytes: int) -> bytes:
-    """Read a file that the user has named, as ``read_regular`` does, but raise ``ConfigError`` on failure.
+def is_stream(file: str | os.PathLike[str]) -> bool:
+    """Return whether the name is ``-``, or a pipe that the shell has passed, as for ``<(ssh gpu1 ...)``.
 
-    The name ``-`` means standard input.
+    A stream can be read only once. Other pipes do not count, because they may never get a writer.
     """
-    try:
-        return _read_input(max_bytes) if os.fspath(file) == "-" else read_regular(file, max_bytes=max_bytes)
-    except OSError as error:
-        raise ConfigError((f"{os.fspath(file)}: cannot be read: {error.strerror or error}",)) from error
+    name = os.fspath(file)
+    return name == "-" or (_INHERITED.fullmatch(name) is not None and not os.path.isfile(name))
 
 
-def _read_input(max_bytes: int) -> bytes:
-    content = sys.stdin.buffer.read(max_bytes + 1)
+def read_named(file: str | os.PathLike[str], *, max_bytes: int, follow: bool = True) -> bytes:
+    """Read a file that the user may have named: as ``read_regular`` does, but also accept a stream."""
+    if not is_stream(file):
+        return read_regular(file, max_bytes=max_bytes, follow=follow)
+    with nullcontext(sys.stdin.buffer) if os.fspath(file) == "-" else open(file, "rb") as stream:
+        content = stream.read(max_bytes + 1)
     if len(content) > max_bytes:
         raise OSError(errno.EFBIG, f"it is larger than {max_bytes} bytes")
     return content
+
+
+def read_given(file: str | os.PathLike[str], *, max_bytes: int) -> bytes:
+    """Read a file as ``read_named`` does, but raise ``ConfigError`` on failure."""
+    try:
+        return read_named(file, max_bytes=max_bytes)
+    except OSError as error:
+        raise ConfigError((f"{os.fspath(file)}: cannot be read: {error.strerror or error}",)) from error

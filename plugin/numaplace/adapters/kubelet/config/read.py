@@ -25,7 +25,7 @@ from numaplace.adapters.kubelet.config.within import KIND, Found, combined, conf
 from numaplace.adapters.kubelet.sockets import trusted_listener
 from numaplace.adapters.kubelet.versions import minor_number
 from numaplace.config.yamlfile.document import load_plain, plain_documents
-from numaplace.config.yamlfile.files import read_regular
+from numaplace.config.yamlfile.files import read_named, read_regular
 from numaplace.core.managers.cpu.policy import CpuPolicyConfig
 from numaplace.core.model.quantity import parse_quantity, rounded_up
 from numaplace.core.topology_manager.options import (
@@ -263,11 +263,11 @@ def settings_of(document: Mapping[str, Any]) -> KubeletSettings:
 def _load(path: Path, *, follow: bool, within: bool = False) -> Found | None:
     """Return the configuration in a file; ``None`` if the file cannot be read.
 
-    With ``within``, the configuration may also be nested in another object, such as a ConfigMap. ``follow``
-    says whether to follow a symbolic link.
+    ``within`` is for a file that the user has named. It may be a shell's pipe, and the configuration may be
+    nested in another object, such as a ConfigMap. ``follow`` says whether to follow a symbolic link.
     """
     try:
-        text = read_regular(path, max_bytes=_MAX_FILE_BYTES, follow=follow)
+        text = (read_named if within else read_regular)(path, max_bytes=_MAX_FILE_BYTES, follow=follow)
         parsed = load_plain(text)
     except OSError:
         return None
