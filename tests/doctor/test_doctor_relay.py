@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 from demo.emulator.smallplugin import SmallPlugin, device
 from doctor_site import Patient, Report
+from msgspec import structs
 from numaplace.api.codec import decode
 from numaplace.api.relay import (
     IgnoredRegistration,
@@ -100,6 +101,30 @@ async def test_what_to_set_where_numaplace_cannot_attach(running, code, endpoint
     page = RelayStatus(unattached=(UnattachedResource("nvidia.com/gpu", code, "the reason", endpoint),))
     report = await examined(running, page, **ATTACH)
     assert advice in report.warning("relay", "not-attached", "nvidia.com/gpu").advice
+
+
+@pytest.mark.parametrize("version", ["v1.34.3", "v1.37.2"])
+async def test_a_kubelet_with_another_root_directory_needs_a_link_for_the_sriov_plugin(running, version):
+    page = RelayStatus(unattached=(UnattachedResource("intel.com/vf", "socket-unknown", "the reason"),))
+    facts = await running.facts(**ATTACH)
+    usual, moved = facts.registry.path, running.site.root / "k0s"
+
+    async def advice(root):
+        kubelet = structs.replace(
+            facts.config.kubelet, pod_resources_socket=root / "pod-resources/kubelet.sock"
+        )
+        changes = {"config": structs.replace(facts.config, kubelet=kubelet), "kubelet_program": version}
+        daemon = DaemonFact("http://127.0.0.1:9477", 200, "ready", (), relay=page)
+        seen = replace(await running.facts(**ATTACH), daemon=daemon, **changes)
+        return Report(examine(seen)).warning("relay", "not-attached").advice
+
+    assert "link" not in await advice(usual.parent)
+    assert f"replace {usual} with a symbolic link to {moved}/plugins_registry" in await advice(moved)
+
+    (moved / usual.name).mkdir(parents=True)
+    usual.symlink_to(moved / usual.name)
+    async with SmallPlugin(usual, "intel.com/vf", [], endpoint="unusual.sock"):
+        assert "link" not in await advice(moved)
 
 
 @pytest.mark.parametrize(("bypasses", "reported"), [(2, False), (3, True)])
