@@ -82,3 +82,23 @@ def test_json_holds_everything() -> None:
 @pytest.mark.parametrize("check", CHECKS)
 def test_every_check_is_documented(check: str) -> None:
     assert f"| `{check}` |" in DOCUMENT.read_text()
+
+
+@pytest.mark.parametrize(
+    ("advice", "keys"),
+    [
+        ("set nri.mode: off, or add it to relay.exclude.", "nri.mode, relay.exclude"),
+        ("remove its entry from resources", "resources"),
+        ("name its socket: resources: [{name: a/b, relay: {socket: NAME}}]", "resources"),
+        ("raise deadline, or raise resources.requests.cpu", "deadline"),
+        ("set `steering: {mode: always}`", "steering"),
+        ("set closeness to off, or use followCPUs", "closeness, followCPUs"),
+        ("set the kubelet's topologyManagerPolicy: none, and nri.mode: exclusive", "nri.mode"),
+        ("set the chart's gate.marker, or the chart's relay.vendors with relay.redirect", ""),
+        ("the strategy needs free resources (docs/nri.md); see the relay's log", ""),
+    ],
+)
+def test_the_advice_says_which_keys_helm_needs_under_config(advice: str, keys: str) -> None:
+    text = as_text([Finding(Level.WARNING, "some-code", "nri.socket is odd", "", advice, check="nri")])
+    said = [line for line in text.splitlines() if "Helm values" in line]
+    assert said == ([f"In Helm values, these keys belong under config: {keys}"] if keys else [])

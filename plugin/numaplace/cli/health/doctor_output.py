@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import groupby
 from typing import Any
 
 from numaplace.cli.output.table import BOLD, GREEN, YELLOW, filled, paint
+from numaplace.config.settings import settings
 from numaplace.core.model.text import counted
 from numaplace.doctor.findings import Finding, Level, is_ok
 
@@ -15,6 +17,11 @@ WIDTH = 110
 RED, CYAN = "\x1b[31m", "\x1b[36m"
 STYLES = {Level.OK: GREEN, Level.UNKNOWN: CYAN, Level.WARNING: YELLOW, Level.PROBLEM: RED}
 _MARGIN = max(map(len, Level)) + 2
+
+# A word that advice may mean as a key. A dot or a capital shows that, as in nri.mode and followCPUs. A plain
+# word needs its context: "set closeness", "raise deadline", "from resources", "steering: {".
+_KEY = re.compile(r"\b(?:[a-z]+[.A-Z][\w.]*\w|(?:(?<=set )|(?<=raise )|(?<=from ))\w+|\w+(?=: [\[{]))")
+_ALSO_THE_CHARTS = {"gate", "gate.marker"}
 
 
 def as_document(findings: Sequence[Finding]) -> dict[str, Any]:
@@ -48,11 +55,24 @@ def as_text(findings: Sequence[Finding], *, colour: bool = False, verbose: bool 
         )
         for check, of in groupby(shown, key=lambda one: one.check)
     ]
+    if keys := _daemons_keys(shown):
+        parts.append(
+            filled(f"In Helm values, these keys belong under config: {', '.join(keys)}", width=WIDTH)
+        )
     named = {one.check for one in shown}
     if passed := dict.fromkeys(one.check for one in findings if one.check not in named):
         listed = "\n".join(_wrapped(f"{', '.join(passed)} (details: --verbose)"))
         parts.append(f"{paint('passed', GREEN, colour=colour)}: {listed}")
     return "\n\n".join((*parts, _sum(findings)))
+
+
+def _daemons_keys(findings: Sequence[Finding]) -> list[str]:
+    """Return the keys of the daemon's configuration that the advice names."""
+    known = {one.key.partition("[]")[0] for one in settings()}
+    known |= {key.partition(".")[0] for key in known}
+    # A key within braces or brackets is part of another key's value.
+    texts = (re.sub(r"(?<=[\[{])[^`;]*[\]}]", "", one.advice) for one in findings)
+    return sorted({key for text in texts for key in _KEY.findall(text)} & (known - _ALSO_THE_CHARTS))
 
 
 def _lines(finding: Finding, *, colour: bool) -> Iterator[str]:
