@@ -1,4 +1,5 @@
 # Chart values for a new installation. Keep your copy: each upgrade needs it.
+# If a key stands twice, Helm silently keeps only the last. So merge the manual's values into the keys that you have.
 
 # 1. The registry to which you pushed the image.
 image:
@@ -20,9 +21,9 @@ seLinuxOptions: {type: spc_t}
 resources:
   requests:
     cpu: 250m # with less, pods start later on nodes where jobs use every core
-config:
-  cluster:
-    legacyFitLabels: false # omits the deprecated Node labels
+extraEnv:
+  # Omits the deprecated Node labels. It overrides config.cluster.legacyFitLabels, and leaves the key config to you.
+  - {name: NUMAPLACE_CLUSTER_LEGACY_FIT_LABELS, value: "false"}
 gate:
   # The webhook's pods prefer nodes without GPUs, but also run if all nodes have a usual GPU taint.
   tolerations:

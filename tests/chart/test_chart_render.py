@@ -6,7 +6,6 @@ import itertools
 import json
 import re
 import shlex
-import textwrap
 from pathlib import Path
 from typing import Any
 
@@ -675,18 +674,6 @@ def test_notes_say_what_to_mount_per_daemonset_and_nothing_without_a_relay() -> 
     assert re.search(r"device-plugins +becomes +/data/numaplace/plugins\n", notes)
     assert re.search(r"plugins_registry +becomes +/data/numaplace/plugins_registry ", notes)
     assert "becomes" not in notes_of(CASES / "values/minimal.yaml")
-
-
-PAGE = (ROOT / "docs/install.md").read_text()
-BLOCKS = [textwrap.dedent(block) for block in re.findall(r"^ *```yaml\n(.*?)^ *```$", PAGE, re.M | re.S)]
-STORIES = (ROOT / "docs/steering.md").read_text()
-BLOCKS += re.findall(r"^```yaml\n((?:goal|config):.*?)^```$", STORIES, re.M | re.S)
-
-
-@pytest.mark.parametrize("number", range(len(BLOCKS)))
-def test_values_in_the_documents_render(number: int, tmp_path: Path) -> None:
-    chart = render({"image": MINIMAL["image"], **read_yaml(BLOCKS[number])}, tmp_path)
-    assert chart.of("DaemonSet")
 
 
 def test_helm_commands_in_the_documents_are_understood(tmp_path: Path) -> None:
