@@ -14,6 +14,7 @@ import pytest
 from attach_site import attach_site
 from cluster_site import env_of, free
 from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, fetch, http_anywhere, pod, until
+from demo.emulator.smallplugin import SmallPlugin, device
 from doubles.runtime import FakeRuntime
 from forked_daemon import forked_daemon
 from nri_site import PATIENT_RUNTIME, Node
@@ -214,6 +215,19 @@ async def test_a_reloaded_waiting_daemon_replaces_a_killed_one(site):
             await until(lambda: len(site.kubelet.registrations) == 3)
             await site.registered()
             await site.admit("p", {VF: 1, GPU: 1})
+
+
+async def test_a_handover_does_not_wait_for_a_resource_that_another_plugin_serves(site, old, monkeypatch):
+    monkeypatch.setattr(handover, "SUCCESSOR_SECONDS", None)
+    async with SmallPlugin(site.kubelet.device_plugins_dir, GPU, [device("g0", [1])]) as plugin:
+        await plugin.register()
+        await site.kubelet.wait_registered(GPU, count=1)
+        await old.enter_async_context(site.serving(wait=False))
+        await site.registered(VF)
+        async with site.serving(wait=False) as new:
+            await asyncio.wait_for(old.aclose(), LIMIT_SECONDS)
+            assert new.node.resources.served_elsewhere == [GPU]
+            await site.admit("p", {VF: 1})
 
 
 async def test_a_successor_that_hangs_does_not_keep_the_old_daemon(site, monkeypatch):

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 import pytest
 from daemon_site import GPU, SIZES, VF, Site, fetch, free_port, http_anywhere, serve_http, total, until
+from numaplace.daemon.node import Node
 from numaplace.daemon.server.http import Pages, from_here
 from numaplace.util.errors import InputError
 
@@ -94,6 +95,19 @@ class VendorProblem:
 @pytest.fixture
 def trouble() -> VendorProblem:
     return VendorProblem()
+
+
+async def test_readiness_tells_a_starting_daemon_from_a_stopping_one(site, monkeypatch):
+    at_start, start = [], Node._start
+
+    async def ask_and_start(node, serving):
+        at_start.append(await fetch(node.port, "/readyz"))
+        await start(node, serving)
+
+    monkeypatch.setattr(Node, "_start", ask_and_start)
+    async with site.serving(http=http_anywhere()) as served:
+        pass
+    assert (at_start, served.node.endpoints.ready()) == ([(503, "starting\n")], (False, "stopping"))
 
 
 async def test_a_page_that_fails_is_told_and_others_go_on(trouble: VendorProblem) -> None:

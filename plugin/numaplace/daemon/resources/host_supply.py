@@ -7,10 +7,8 @@ each pod.
 
 from __future__ import annotations
 
-import asyncio
 import math
 from collections.abc import Collection, Mapping
-from contextlib import suppress
 from dataclasses import replace
 
 from numaplace.adapters.host.hardware_ids import HARDWARE_ID, by_hardware, cards_of_shares
@@ -29,6 +27,7 @@ from numaplace.daemon.resources.scan_log import ScanLog
 from numaplace.daemon.resources.supply import UNKNOWN_DEVICE, PutDevices, allocated_ids
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
+from numaplace.util.waiting import until_set
 
 FIRST_LIST_SECONDS = 1.0
 """How long the node's first scan waits for a PodResources List.
@@ -167,9 +166,7 @@ class HostSupply:
 
     async def _wait_for_first_list(self) -> None:
         first_list = self._context.node_state.first_list
-        with suppress(TimeoutError):
-            async with asyncio.timeout(FIRST_LIST_SECONDS):
-                await first_list.wait()
+        await until_set(first_list, FIRST_LIST_SECONDS)
         # The resources scan one after the other. Setting the event spares the later resources the same wait.
         first_list.set()
 

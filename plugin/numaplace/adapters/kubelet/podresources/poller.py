@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -29,6 +28,7 @@ from numaplace.core.model.podresources import Allocatable, ids_by_resource
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff, TokenBucket
 from numaplace.util.patience import MAX_UNCOUNTED_SECONDS, ends_within, patient_timeout
+from numaplace.util.waiting import until_set
 
 LIVE_SHARE = 0.5
 """The fraction of a decision's time limit that ``Poller.live`` may take.
@@ -269,9 +269,7 @@ class Poller:
             await self._pause(self._times.interval_seconds - age_seconds)
 
     async def _pause(self, seconds: float) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._wake.wait()
+        await until_set(self._wake, seconds)
 
 
 def _lists_unknown_device(seen: Observation) -> bool:

@@ -35,6 +35,7 @@ from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
 from numaplace.util.problem_log import ProblemLog
 from numaplace.util.subscribers import Subscribers
+from numaplace.util.waiting import until_set
 
 _ADVICE = "allow get and patch of nodes, as the chart does with a goal, or set cluster.fitLabels: false"
 
@@ -148,9 +149,7 @@ class FitLabelsFeature(Feature):
             retries.reset()
             await asyncio.sleep(times.write if wrote else times.compute)
             soon = self._lists_due or self._arrivals.may_expire
-            with suppress(TimeoutError):
-                async with asyncio.timeout(times.write if soon else times.verify):
-                    await self._changed.wait()
+            await until_set(self._changed, times.write if soon else times.verify)
 
     async def _sync(self) -> bool:
         """Write the labels if they differ from those on the Node; return whether they were written."""

@@ -31,6 +31,7 @@ from numaplace.daemon.features.relay.report import RelayReport, VendorProblem
 from numaplace.daemon.features.relay.vendor import Call, Vendor, VendorContext
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
+from numaplace.util.waiting import until_set
 
 SHORT_STREAM_SECONDS = 1.0
 """If a stream ends sooner than this, the next connection waits for a back-off."""
@@ -455,6 +456,4 @@ class RelayedResource:
         self.changed.notify()
 
     async def _pause(self, seconds: float) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._connect_due.wait()
+        await until_set(self._connect_due, seconds)

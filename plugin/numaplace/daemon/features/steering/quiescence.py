@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.util.errors import PeerError
+from numaplace.util.waiting import until_set
 
 
 class Quiescence:
@@ -78,9 +79,7 @@ class Quiescence:
     async def wait(self, wake: asyncio.Event, times: Iterable[float | None]) -> None:
         due = [one for one in times if one is not None]
         seconds = max(min(due) - self._clock(), self._times.least_pause_seconds) if due else None
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await wake.wait()
+        await until_set(wake, seconds)
 
     def _may_be_admitting_until(self) -> float | None:
         return self._context.state.may_be_admitting_until(

@@ -77,6 +77,7 @@ from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBucket
 from numaplace.util.supervise import end_tasks
 from numaplace.util.threads import in_thread
+from numaplace.util.waiting import until_set
 
 SETTLE_SECONDS = 0.05
 """The pause before each scan, in which the kubelet finishes an admission or notices a closed endpoint."""
@@ -218,9 +219,7 @@ class Attacher:
                     self._due.clear()
                     last_inputs, self._retry = self._scan_inputs(), False
                     await self._scan()
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(TICK_SECONDS):
-                        await self._due.wait()
+                await until_set(self._due, TICK_SECONDS)
         finally:
             for directory in followed:
                 directories.unfollow(directory, self.wake)

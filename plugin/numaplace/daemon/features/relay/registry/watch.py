@@ -12,7 +12,6 @@ import asyncio
 import math
 import os
 from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -26,6 +25,7 @@ from numaplace.daemon.features.relay.registry.info import RegisteredPlugin, brie
 from numaplace.daemon.features.relay.registry.problem_reporter import ProblemReporter
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff, TokenBucket
+from numaplace.util.waiting import until_set
 
 MAX_SOCKETS = 64
 ATTEMPTS_AT_ONCE = MAX_SOCKETS
@@ -120,9 +120,7 @@ class RegistryWatch:
                 while True:
                     self._scan(tasks)
                     await asyncio.sleep(SCAN_PAUSE_SECONDS)
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout(self._poll_seconds):
-                            await self._changed.wait()
+                    await until_set(self._changed, self._poll_seconds)
                     self._changed.clear()
         finally:
             self._follow(())

@@ -38,6 +38,7 @@ from numaplace.adapters.kubelet.sockets import (
 from numaplace.core.model.names import ResourceName
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBuckets
+from numaplace.util.waiting import until_set
 
 CALLS_PER_SECOND = 20.0
 """The rate limit for registrations of one resource. Further calls wait."""
@@ -154,9 +155,7 @@ class RegistrationServer:
         self._directories.follow(self._directory, self._on_change)
 
     async def _wait_for_change(self) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(POLL_SECONDS):
-                await self._changed.wait()
+        await until_set(self._changed, POLL_SECONDS)
         self._changed.clear()
 
     def _on_change(self, name: str) -> None:
