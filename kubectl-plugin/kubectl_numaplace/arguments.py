@@ -19,7 +19,7 @@ from kubectl_numaplace.vendors import POD_LABELS
 
 FORMATS = ("table", "json", "yaml")
 _WATCHABLE = ("inspect", "nodes", "fit", "report")
-_READS_FILE = ("explain", "affinity")
+_READS_FILE = ("explain", "affinity", "kubelet-config")
 _DEFAULT_WATCH_SECONDS = "2"
 
 _LONG_NAMES = {
@@ -171,6 +171,8 @@ def _validate_command(arguments: Arguments) -> None:
         raise UsageError("cleanup takes no node, and has no options of its own")
     if command == "support" and arguments.passed:
         raise UsageError("support has no options of its own")
+    if command == "kubelet-config" and arguments.output:
+        raise UsageError("kubelet-config has no --output: it prints YAML")
     if command == "logs" and arguments.output:
         raise UsageError("logs has no --output: its lines are JSON")
     if command == "fit" and not arguments.operand:

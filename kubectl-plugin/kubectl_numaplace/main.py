@@ -32,6 +32,7 @@ HANDLERS: Mapping[str, Callable[[Session], int]] = {
     "explain": pod.explain,
     "config": node.show,
     "inspect": node.show,
+    "kubelet-config": node.kubelet_config,
     "scenario": node.show,
     "topology": node.show,
     "logs": node.logs,

@@ -20,7 +20,7 @@ from kubectl_numaplace.arguments import Arguments
 from kubectl_numaplace.console import Console
 from kubectl_numaplace.usage import COMMANDS
 
-_PRINT_DATA = ("affinity", "logs", "scenario", "support")
+_PRINT_DATA = ("affinity", "kubelet-config", "logs", "scenario", "support")
 """The output of these commands is a manifest, a log or a file, and stays as it is."""
 
 _HELM_NAMES = {

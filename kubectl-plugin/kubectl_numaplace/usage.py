@@ -14,6 +14,8 @@ Usage: kubectl numaplace COMMAND [NODE...] [options]
 Set it up, or remove it:
   assess         what numaplace would gain on these nodes, and the chart values to use
   doctor NODE    check the node from the daemon's pod, and suggest fixes
+  kubelet-config NODE
+                 the kubelet settings that align whole pods, checked against the running pods
   restart-plugins
                  restart vendors' device plugins on a node
   cleanup        after helm uninstall or rollback: restore the device plugins, and remove labels
@@ -148,6 +150,16 @@ plugins, the binding gate, fit labels, admission policies, a stalled rollout, an
 would evict a pod. Nodes with equal reports are shown together. --verbose also shows the findings that
 are ok. It changes nothing.
 Exit code 1: there is a problem.""",
+    ),
+    "kubelet-config": Help(
+        "kubelet-config NODE [-f FILE]",
+        "kubelet-config worker-1 >90-numa.conf",
+        """\
+Prints the kubelet settings that the node must change to align whole pods: the policy single-numa-node,
+the scope pod, both static managers, and reservations that suit them. With -f, takes the settings in FILE
+(- is standard input) instead. Checks that the kubelet would start and admit the running pods, and prints
+the remaining steps on standard error. It changes nothing.
+Exit code 1: the settings cannot be used.""",
     ),
     "config": Help(
         "config check [NODE...]",

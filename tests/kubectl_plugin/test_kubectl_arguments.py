@@ -33,6 +33,8 @@ from kubectl_numaplace.usage import COMMANDS
         ("inspect", "several nodes have a daemon: n1 n2. Name one, or use --all-nodes"),
         ("inspect --watch=soon", 'invalid interval "soon"'),
         ("scenario --all-nodes", "exactly one node"),
+        ("kubelet-config --all-nodes", "exactly one node"),
+        ("kubelet-config -o json", "no --output"),
         ("support -o json", "no options of its own"),
         ("logs --all-nodes -f", "cannot follow several nodes"),
         ("logs -pf n1 n2", "cannot follow several nodes"),

@@ -26,6 +26,7 @@ from yaml_text import read_yaml
         ("inspect -o=yaml node/n1", f"inspect --config {FILE} -o yaml"),
         ("inspect --token t -- --node", f"inspect --config {FILE} --node"),
         ("config check n1 -o json", f"config check {FILE} -o json"),
+        ("kubelet-config n1", f"kubelet-config --config {FILE}"),
         ("scenario", f"simulate --from-node --config {FILE}"),
         ("--node=n1 doctor -ojson --new x", f"doctor --config {FILE} --new x -o json --cluster-objects"),
     ],
@@ -35,6 +36,21 @@ def test_a_command_runs_in_the_pod_and_its_result_passes(command, ran):
     cluster.respond = lambda _: result
     assert cluster.plugin(command) == result
     assert [call.words for call in cluster.execs] == [ran.split()]
+
+
+def test_the_kubelets_settings_go_to_the_pod_as_standard_input(tmp_path):
+    cluster, file = FakeCluster(daemon("n1")), tmp_path / "numa.yaml"
+    file.write_text("maxPods: 5\n")
+    cluster.plugin(f"kubelet-config n1 -f {file}")
+    (call,) = cluster.execs
+    assert (call.words[-2:], call.stdin) == (["--filename", "-"], ["maxPods: 5"])
+
+
+def test_a_daemon_without_kubelet_config_is_named():
+    cluster = FakeCluster(daemon("n1"))
+    cluster.respond = lambda _: Result(2, "", "numaplace: error: invalid choice: 'kubelet-config' (choose")
+    result = cluster.plugin("kubelet-config n1")
+    assert (result.code, "too old" in result.err) == (1, True)
 
 
 def test_the_configuration_file_is_that_of_the_daemon():

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import sys
 import textwrap
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
 
 from kubectl_numaplace import __version__
 from kubectl_numaplace.console import Result, message
@@ -22,6 +24,32 @@ def show(session: Session) -> int:
     if arguments.command == "scenario" and is_about_several(session):
         raise UsageError("scenario needs exactly one node")
     return run_and_print(session, query_of(session, arguments.command, *arguments.passed))
+
+
+def kubelet_config(session: Session) -> int:
+    arguments = session.arguments
+    if is_about_several(session):
+        raise UsageError("kubelet-config needs exactly one node")
+    stdin = [read_file(arguments.filename)] if arguments.filename else None
+    options = [*(("--filename", "-") if stdin else ()), *arguments.passed]
+
+    def query(daemon: Daemon) -> Result:
+        result = session.remote.run(daemon, "kubelet-config", *config_option(daemon), *options, stdin=stdin)
+        if "invalid choice: 'kubelet-config'" in result.err:
+            raise CommandError(f"the daemon of node {daemon.node} is too old for this command: upgrade it")
+        return result
+
+    return run_and_print(session, query)
+
+
+def read_file(name: str) -> str:
+    try:
+        data = sys.stdin.buffer.read() if name == "-" else Path(name).read_bytes()
+    except OSError as error:
+        raise UsageError(f"{name}: {error.strerror}") from error
+    if not data.strip():
+        raise UsageError(f"{name} is empty")
+    return data.decode(errors="surrogateescape").rstrip("\n")
 
 
 def logs(session: Session) -> int:

@@ -6,15 +6,14 @@ Their users are often developers without access to the daemons, so each command 
 from __future__ import annotations
 
 import json
-import sys
 from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 
 from kubectl_numaplace.commands.fleet import ask_fleet, daemons_to_read
+from kubectl_numaplace.commands.node import read_file
 from kubectl_numaplace.console import printable
 from kubectl_numaplace.decisions.daemons import candidates
-from kubectl_numaplace.errors import CommandError, ReadError, UsageError
+from kubectl_numaplace.errors import CommandError, ReadError
 from kubectl_numaplace.records.fields import Json, condition, field, namespace_of
 from kubectl_numaplace.remote import config_option
 from kubectl_numaplace.session import Session
@@ -23,7 +22,7 @@ from kubectl_numaplace.session import Session
 def explain(session: Session) -> int:
     arguments = session.arguments
     pod = {} if arguments.filename else session.cluster.pod(arguments.operand, arguments.pod_namespace)
-    manifest = _read_file(arguments.filename) if arguments.filename else json.dumps(pod, ensure_ascii=False)
+    manifest = read_file(arguments.filename) if arguments.filename else json.dumps(pod, ensure_ascii=False)
     reaching = _reaching_daemons(session)
     if reaching is None:
         return _explain_from_events(session, pod)
@@ -41,7 +40,7 @@ def explain(session: Session) -> int:
 
 def affinity(session: Session) -> int:
     arguments = session.arguments
-    manifest = _read_file(arguments.filename)
+    manifest = read_file(arguments.filename)
     words = ["affinity", "--filename", "-", *arguments.passed]
     if reaching := _reaching_daemons(session):
         named = [reaching.running_daemon_on(node) for node in arguments.nodes[:1]]
@@ -56,16 +55,6 @@ def affinity(session: Session) -> int:
         "this user cannot reach the daemons. Install the command numaplace on this machine (pip install . in "
         "its source directory), and repeat this command: it then needs no permissions"
     )
-
-
-def _read_file(name: str) -> str:
-    try:
-        data = sys.stdin.buffer.read() if name == "-" else Path(name).read_bytes()
-    except OSError as error:
-        raise UsageError(f"{name}: {error.strerror}") from error
-    if not data.strip():
-        raise UsageError(f"{name} is empty")
-    return data.decode(errors="surrogateescape").rstrip("\n")
 
 
 def _reaching_daemons(session: Session) -> Session | None:

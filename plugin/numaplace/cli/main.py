@@ -48,6 +48,9 @@ BY_TASK = {
             "numaplace.cli.fleet.assess.command", "estimate what numaplace would gain, and print chart values"
         ),
         "doctor": Command("numaplace.cli.health.doctor", "check this node for problems and suggest fixes"),
+        "kubelet-config": Command(
+            "numaplace.cli.node.kubelet_config", "print and check the kubelet settings that align whole pods"
+        ),
         "config": Command(
             "numaplace.cli.configuration.config", "check a configuration file, or convert another plugin's"
         ),

@@ -26,7 +26,7 @@ from numaplace.adapters.host.scan import Scan, Source
 from numaplace.adapters.host.sriov.device_info import why_not_writable
 from numaplace.adapters.kubelet.attach_records import further_streams, pending_records
 from numaplace.adapters.kubelet.config.differences import differences
-from numaplace.adapters.kubelet.config.distributions import USUAL_ROOT, distribution_of
+from numaplace.adapters.kubelet.config.distributions import distribution_of, kubelet_root
 from numaplace.adapters.kubelet.config.read import USUAL_FILE, KubeletFact, read_kubelet_config
 from numaplace.adapters.kubelet.config.running_version import running_version
 from numaplace.adapters.kubelet.config.state_files import StateFiles, read_state_files
@@ -205,13 +205,7 @@ def probe_kubelet_config(
 
 
 def _state_files(config: Config) -> StateFiles:
-    """Read the managers' state files in the kubelet's root directory, the parent of ``pod-resources``."""
-    root, distribution = (
-        config.kubelet.pod_resources_socket.parent.parent,
-        distribution_of(config.host.procfs),
-    )
-    if distribution is not None and root == Path(USUAL_ROOT):
-        root = Path(distribution.root)
+    root = kubelet_root(config.kubelet.pod_resources_socket, distribution_of(config.host.procfs))
     return read_state_files(root, host_root=config.host.procfs / "1/root")
 
 

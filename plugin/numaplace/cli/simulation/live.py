@@ -37,10 +37,7 @@ from numaplace.util.errors import InputError, PeerError
 
 def write_scenario(arguments: Namespace, console: Console) -> int:
     """Print the scenario. Raises ``InputError`` or ``PeerError`` if the kubelet cannot be read."""
-    file = console.config_file(arguments.config)
-    config = load_config(file, env=console.env, flags={}).config
-    node = asyncio.run(_Reader(config, console.env, arguments).read(known=file is not None))
-    scenario = scenario_of(node)
+    scenario = scenario_of(read_live_node(arguments, console)[0])
     if arguments.output != "table":
         for notes in scenario.notes.values():
             for note in notes:
@@ -51,6 +48,13 @@ def write_scenario(arguments: Namespace, console: Console) -> int:
     now = datetime.now(UTC).strftime("%Y-%m-%d %H:%M")
     console.say(scenario.text(f"{name} as it was at {now} UTC.").rstrip("\n"))
     return 0
+
+
+def read_live_node(arguments: Namespace, console: Console) -> tuple[LiveNode, Config]:
+    """Return this node and the daemon's configuration. ``arguments`` has the options of ``--from-node``."""
+    file = console.config_file(arguments.config)
+    config = load_config(file, env=console.env, flags={}).config
+    return asyncio.run(_Reader(config, console.env, arguments).read(known=file is not None)), config
 
 
 class _Reader:
@@ -75,7 +79,10 @@ class _Reader:
         if not self._elsewhere and self._kubelet_file is None:
             running = await read_configz(config, self._env)
             if running.settings is not None:
-                kubelet = replace(kubelet, document=running.document, source=running.sources[0], problem="")
+                kubelet = replace(kubelet, document=running.document, source=running.sources[0])
+                kubelet = replace(kubelet, problem="", partial=False, from_configz=True)
+            elif kubelet.problem and running.problem:
+                kubelet = replace(kubelet, problem=f"{kubelet.problem}; {running.problem}")
         if not kubelet.version or not specs:
             kubelet, specs = await self._server(kubelet, specs)
         ids = {name: view.snapshot.devices(name) for name in view.snapshot.device_states}
@@ -108,6 +115,7 @@ class _Reader:
             document=found.document,
             source=", ".join(found.sources) or "the kubelet's defaults",
             problem="" if self._kubelet_file is not None else changed,
+            partial=found.partial,
         )
 
     def _own_version(self) -> str:

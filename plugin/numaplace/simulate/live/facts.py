@@ -21,7 +21,8 @@ Section = tuple[dict[str, Any], tuple[str, ...]]
 class KubeletFacts:
     """A KubeletConfiguration, and the ``source`` from which it was read.
 
-    ``problem`` is a clause that says why the configuration is missing or doubtful.
+    ``problem`` is a clause that says why the configuration is missing or doubtful. ``partial`` means that a
+    distribution adds settings of its own.
 
     ``policy`` and ``scope`` are the Topology Manager's settings as the running daemon knows them. ``version``
     is the kubelet's version. Each of these three fields is empty if its value is not known.
@@ -33,6 +34,8 @@ class KubeletFacts:
     policy: str = ""
     scope: str = ""
     version: str = ""
+    partial: bool = False
+    from_configz: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -54,18 +54,25 @@ def kubelet_sections(node: LiveNode) -> Iterator[Section]:
         notes.append(SHOWN)
         yield {**from_daemon, **inferred}, tuple(notes)
         return
-    policies = _of(known, POLICY_KEYS)
-    settings = settings_of(known)
-    if gates := _option_gates(settings) | dict.fromkeys(filter(settings.enables, NOT_PREDICTED_GATES), True):
-        policies["featureGates"] = gates
     notes = [f"From {facts.source}."]
     if facts.problem:
         notes.append(f"The running kubelet may have other settings: {facts.problem}.")
-    if gate := pod_level_gate(settings):
+    if gate := pod_level_gate(settings_of(known)):
         notes.append(f"The feature gate {gate} changes the kubelet's decisions and is not simulated.")
-    yield {**policies, **_of(known, RESERVATION_KEYS)}, tuple(notes)
+    yield simulated_settings(known), tuple(notes)
     differs = "The node's reservations differ from that configuration: these are from the PodResources API."
-    yield {**policies, **inferred}, (*notes, differs)
+    yield {**_policies(known), **inferred}, (*notes, differs)
+
+
+def simulated_settings(document: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the keys of a KubeletConfiguration that the simulator reads."""
+    return {**_policies(document), **_of(document, RESERVATION_KEYS)}
+
+
+def _policies(document: Mapping[str, Any]) -> dict[str, Any]:
+    settings = settings_of(document)
+    gates = _option_gates(settings) | dict.fromkeys(filter(settings.enables, NOT_PREDICTED_GATES), True)
+    return {**_of(document, POLICY_KEYS), **({"featureGates": gates} if gates else {})}
 
 
 def _option_gates(settings: KubeletSettings) -> dict[str, bool]:
@@ -78,7 +85,12 @@ def _option_gates(settings: KubeletSettings) -> dict[str, bool]:
 
 
 def _of(document: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:
-    return {key: document[key] for key in keys if document.get(key) not in (None, "", {}, [])}
+    """Omit the empty values, except an empty ``evictionHard``, which turns the default thresholds off."""
+    return {
+        key: value
+        for key in keys
+        if (value := document.get(key)) not in (None, "", {}, []) or (key, value) == ("evictionHard", {})
+    }
 
 
 def _inferred(node: LiveNode) -> dict[str, Any]:

@@ -8,7 +8,7 @@ remaining difference.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -18,7 +18,7 @@ from numaplace.core.model.names import ResourceName
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.simulate.live.facts import LiveNode, Section
 from numaplace.simulate.live.hardware import node_section
-from numaplace.simulate.live.kubelet import kubelet_sections
+from numaplace.simulate.live.kubelet import kubelet_sections, simulated_settings
 from numaplace.simulate.live.placement import placement_section
 from numaplace.simulate.live.pods import running_section
 from numaplace.simulate.scenario.load import parse_scenario
@@ -88,6 +88,12 @@ def scenario_of(node: LiveNode) -> NodeScenario:
             f"The simulated node starts in a different state than the real one: {'; '.join(differing)}.",
         )
     return NodeScenario(_document(node, hardware, kubelet, placement, running[0]), notes)
+
+
+def scenario_under(node: LiveNode, settings: Mapping[str, Any]) -> Scenario:
+    """Return the node with this KubeletConfiguration and without numaplace. Raises ``ScenarioError``."""
+    kubelet: Section = simulated_settings(settings), ()
+    return _parsed(_document(node, node_section(node), kubelet, ({}, ()), running_section(node)[0]))
 
 
 def _document(

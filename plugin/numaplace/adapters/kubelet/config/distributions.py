@@ -125,3 +125,9 @@ def distribution_of(procfs: Path) -> Distribution | None:
     """Return the host's distribution; ``None`` if it is unknown or the host's files are not visible."""
     root = procfs / "1/root"
     return next((one for one in DISTRIBUTIONS if exists(root / one.marker.lstrip("/"))), None)
+
+
+def kubelet_root(pod_resources_socket: Path, distribution: Distribution | None) -> Path:
+    """Return the kubelet's root directory, which has the managers' state files and ``pod-resources``."""
+    root = pod_resources_socket.parent.parent
+    return Path(distribution.root) if distribution is not None and root == Path(USUAL_ROOT) else root

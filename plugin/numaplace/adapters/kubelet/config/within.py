@@ -72,6 +72,9 @@ class Found:
         document = self.document or {}
         if self.distribution == EKS:
             document = merge_patch(_NODEADM, document)
+        elif self.distribution == RANCHER:
+            # Its own thresholds are only for disks, and replace the kubelet's 100Mi of memory.
+            document = {"evictionHard": {}, **document}
         elif self.distribution == TALOS and not document.get("systemReserved"):
             memory = {"memory": _TALOS_MEMORY[self.role]} if self.role in _TALOS_MEMORY else {}
             document = {**document, "systemReserved": {"cpu": "50m", **memory}}

@@ -1,0 +1,163 @@
+"""``numaplace kubelet-config``: prints the kubelet settings that this node must change, and checks them."""
+
+from __future__ import annotations
+
+import shlex
+from argparse import ArgumentParser
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV
+from numaplace.adapters.kubelet.config.aligning import aligning, changes, with_thresholds
+from numaplace.adapters.kubelet.config.distributions import distribution_of, kubelet_root
+from numaplace.adapters.kubelet.config.flags import FLAGS
+from numaplace.adapters.kubelet.config.patch import HEADER, patched
+from numaplace.adapters.kubelet.config.state_files import CPU_FILE, MEMORY_FILE
+from numaplace.adapters.kubelet.config.values import Document
+from numaplace.cli.console import Console, add_config_option, command_parser
+from numaplace.cli.output.table import filled
+from numaplace.cli.pod.manifest import manifest_text
+from numaplace.cli.simulation.live import read_live_node
+from numaplace.config.schema import Config
+from numaplace.config.yamlfile.document import yaml_comment, yaml_text
+from numaplace.core.model.prices import KUBELET_STEPS, STATIC_MEMORY_AT_BOOT
+from numaplace.core.model.text import counted
+from numaplace.simulate.live.change import machine_of, notes, objection, rejections, start_failures
+from numaplace.simulate.live.facts import LiveNode
+from numaplace.util.errors import ScenarioError
+
+_DRAIN = "--ignore-daemonsets --delete-emptydir-data --pod-selector app.kubernetes.io/name!=numaplace-gate"
+_UNREADABLE = "See docs/install.md#kubelet-settings-by-distribution."
+_LESS_ROOM = "Pods cannot request what is reserved."
+_COMMENTS = {
+    "topologyManagerPolicy: best-effort": "A pod that cannot be aligned starts split.",
+    "topologyManagerPolicy: restricted": "A pod that cannot be aligned is rejected.",
+    "topologyManagerPolicy: single-numa-node": "A pod that fits no single NUMA node is rejected.",
+    "topologyManagerScope: pod": "The policy judges the sum of a pod's containers.",
+    "cpuManagerPolicy: static": "Other containers lose the exclusive CPUs, even if they need fixed ones.",
+    "memoryManagerPolicy: Static": "A pod can be OOM-killed although another NUMA node has free memory.",
+    "systemReserved": _LESS_ROOM,
+    "kubeReserved": _LESS_ROOM,
+    "evictionHard": "Under Static, memory.available must be a size: the memory differs between boots.",
+    "reservedMemory": "The sum must stay equal to systemReserved + kubeReserved + evictionHard's memory.",
+}
+"""The price of a value, or of any value of a key. docs/kubelet.md has them in full."""
+
+
+def parser() -> ArgumentParser:
+    command = command_parser(
+        "kubelet-config",
+        "Prints the kubelet settings that this node must change to align whole pods: the policy\n"
+        "single-numa-node, the scope pod, both static managers, and reservations that suit them.\n"
+        "Checks that the kubelet would start and admit the running pods, and prints the remaining\n"
+        "steps. It changes nothing. Run it as root on the node, or in the daemon's pod.",
+        epilog="exit code 1: the settings cannot be used; the reason is on standard error\n"
+        "example: numaplace kubelet-config >90-numa.conf\n"
+        "example: echo 'topologyManagerPolicy: restricted' | numaplace kubelet-config -f -",
+    )
+    command.add_argument(
+        "-f",
+        "--filename",
+        metavar="FILE",
+        type=Path,
+        help="check the settings in FILE instead, merged into the node's; - is standard input",
+    )
+    add_config_option(command)
+    command.set_defaults(socket=None, sysfs=None, daemon=None, kubelet_config=None)
+    return command
+
+
+def main(argv: Sequence[str], console: Console) -> int:
+    arguments = parser().parse_args(argv)
+    text = None if arguments.filename is None else manifest_text(arguments.filename)
+    node, config = read_live_node(arguments, console)
+    facts, count = node.kubelet, len(node.view.topology.nodes)
+    if text is None and count == 1:
+        console.warn("This node needs no change: it has one NUMA node, so every pod is aligned.")
+        return 0
+    if facts.problem or facts.partial:
+        why = facts.problem or f"{facts.source} has only a part of them"
+        return _refuse(console, f"the kubelet's settings are not known: {why}. {_UNREADABLE}")
+    if not node.view.machine_memory:
+        return _refuse(console, f"the memory of the NUMA nodes cannot be read in {config.host.sysfs}")
+    old = with_thresholds(facts.document, from_configz=facts.from_configz)
+    node = replace(node, kubelet=replace(facts, document=old))
+    if text is None:
+        new, remarks = aligning(old, machine_of(node)), list[str]()
+    else:
+        new, remarks = patched(old, text, source=str(arguments.filename))
+    if not facts.from_configz:
+        remarks.append(f"The node's settings are from {facts.source}. Other flags and files are not known.")
+    for note in (*remarks, *notes(node, new)):
+        console.warn(filled(f"note: {note}", indent="  "))
+    if not changes(old, new):
+        console.warn("This node needs no change: its kubelet runs with these settings.")
+        return 0
+    return _judge(console, node, config, new=new, changed=changes(old, new))
+
+
+def _judge(console: Console, node: LiveNode, config: Config, *, new: Document, changed: Document) -> int:
+    """Print the changed keys, unless they harm the kubelet. Then print the rejected pods or the steps."""
+    failures, reason = start_failures(node, new), objection(node, new)
+    if reason:
+        _refuse(console, reason)
+    if failures:
+        _refuse(console, "the kubelet would not start with these settings:", failures)
+    if reason or failures:
+        return 1
+    try:
+        rejected = list(rejections(node, new))
+    except ScenarioError as error:
+        return _refuse(console, "these settings do not suit this node:", error.problems)
+    console.say(_yaml(changed))
+    console.flush()
+    pods = counted(len(node.view.pods), "running pod")
+    if rejected:
+        _refuse(console, f"the kubelet would start, but reject {len(rejected)} of {pods}:", rejected)
+        console.warn(f"Resize these pods, or move them to another node ({KUBELET_STEPS}#rejected-pods).")
+        return 1
+    console.warn(f"The kubelet would start with these settings, and admit {pods}. To apply them:")
+    name = console.env.get(NODE_NAME_ENV) or "NODE"
+    for number, (sentence, *commands) in enumerate(_steps(name, config, new=new, changed=changed), 1):
+        console.warn("\n     ".join((filled(f"{number}. {sentence}", indent="   "), *commands)))
+    return 0
+
+
+def _refuse(console: Console, reason: str, details: Iterable[str] = ()) -> int:
+    console.warn("\n  ".join((f"numaplace: {reason}", *details)))
+    return 1
+
+
+def _yaml(changed: Document) -> str:
+    parts = [yaml_text(HEADER)]
+    for key, value in changed.items():
+        price = _COMMENTS.get(f"{key}: {value}") or _COMMENTS.get(key, "")
+        parts.append(yaml_comment(price) + yaml_text({key: value}))
+    return "".join(parts).rstrip("\n")
+
+
+def _steps(name: str, config: Config, *, new: Document, changed: Document) -> Iterator[tuple[str, ...]]:
+    """Yield each step as a sentence and its commands."""
+    distribution = distribution_of(config.host.procfs)
+    root = kubelet_root(config.kubelet.pod_resources_socket, distribution)
+    yield "Drain the node:", f"kubectl drain {name} {_DRAIN}"
+    place = f" On {distribution.name}: {distribution.change}." if distribution else ""
+    flags = ", ".join(f"--{flag}" for flag, key in FLAGS.items() if key in changed) or "for these settings"
+    yield (
+        "Stop the kubelet, and put the settings where an upgrade keeps them "
+        f"({KUBELET_STEPS}#where-settings-last).{place} Flags override files, so remove the kubelet's flags "
+        f"{flags}, if it has any.",
+    )
+    files = shlex.join(str(root / file) for file in (CPU_FILE, MEMORY_FILE))
+    yield "On the node, delete the state files, or the kubelet does not start:", f"rm -f {files}"
+    if new.get("memoryManagerPolicy") == "Static":
+        yield (
+            f"Let each boot delete the memory manager's state ({STATIC_MEMORY_AT_BOOT}):",
+            f"echo {shlex.quote(f'r! {root / MEMORY_FILE}')} >/etc/tmpfiles.d/kubelet-memory.conf",
+        )
+    yield (
+        "Start the kubelet. When doctor finds no problem, uncordon the node:",
+        f"kubectl numaplace doctor {name}",
+        f"kubectl uncordon {name}",
+    )

@@ -1,0 +1,89 @@
+"""Predicts what other kubelet settings would do to a live node: to the kubelet's start, and to its pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from numaplace.adapters.kubelet.config.gates import is_openshift
+from numaplace.adapters.kubelet.config.model import NOT_PREDICTED_GATES
+from numaplace.adapters.kubelet.config.read import settings_of
+from numaplace.adapters.kubelet.config.start_up import HostMachine, start_up_refusals
+from numaplace.adapters.kubelet.config.values import Document, mapping
+from numaplace.core.model.mask import MAX_ENUMERATED_NODES
+from numaplace.core.model.names import MEMORY
+from numaplace.core.model.prices import MANY_NUMA_NODES_PAGE, SLOW_ADMISSIONS
+from numaplace.core.model.ranges import ranges
+from numaplace.core.prediction.merge_cost import MERGING_POLICIES, HintSources, merges_quickly
+from numaplace.core.prediction.request import is_compute
+from numaplace.core.topology_manager.options import DEFAULT_MAX_ALLOWABLE_NUMA_NODES, PolicyName
+from numaplace.simulate.live.facts import LiveNode
+from numaplace.simulate.live.pods import running_section
+from numaplace.simulate.live.write import scenario_under
+from numaplace.simulate.scenario.records import Create
+from numaplace.simulate.simulator.replay import replayed
+from numaplace.simulate.simulator.results import Created
+from numaplace.simulate.simulator.run import simulate
+
+
+def machine_of(node: LiveNode) -> HostMachine:
+    document = node.kubelet.document
+    minor = settings_of(document).of_version(node.kubelet.version).minor
+    openshift = is_openshift(mapping(document, "featureGates"))
+    return HostMachine(node.view.topology, node.cpu_topology, node.view.machine_memory, minor, openshift)
+
+
+def start_failures(node: LiveNode, settings: Document) -> list[str]:
+    """Return why the kubelet would not start with these settings.
+
+    It runs with the node's own. So what seems wrong with those, such as a vendor's feature gate, is no cause.
+    """
+    machine = machine_of(node)
+    disproved = start_up_refusals(node.kubelet.document, machine)
+    return [f"{one.key}: {one.text}" for one in start_up_refusals(settings, machine) if one not in disproved]
+
+
+def objection(node: LiveNode, document: Document) -> str:
+    """Return why the manual advises against these settings on this node; empty if it does not."""
+    settings, topology = settings_of(document), node.view.topology
+    count, pins_memory = len(topology.nodes), settings.memory_policy == "Static"
+    if settings.policy != PolicyName.NONE and count > DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
+        return f"{count} NUMA nodes are too many for an aligning policy: use NRI ({MANY_NUMA_NODES_PAGE})"
+    if pins_memory and count > MAX_ENUMERATED_NODES:
+        return f"with {count} NUMA nodes, pinned memory can hang the kubelet ({MANY_NUMA_NODES_PAGE})"
+    sources = HintSources.of(node.view)
+    devices = {name: sizes for name, sizes in sources.sizes.items() if not is_compute(name)}
+    sources = replace(sources, sizes=devices, minor=machine_of(node).minor)
+    if settings.cpu_policy == "static":
+        sources = sources.with_exclusive_cpus(topology)
+    if pins_memory:
+        sources = sources.with_pinned_memory(topology, node.view.machine_memory)
+    if settings.policy in MERGING_POLICIES and not merges_quickly(sources):
+        return f"under the policy {settings.policy}, one pod can stall this kubelet ({SLOW_ADMISSIONS})"
+    return ""
+
+
+def rejections(node: LiveNode, settings: Document) -> Iterator[str]:
+    """Yield each running pod that the empty node would reject, with the kubelet's message.
+
+    Raises ``ScenarioError`` if the settings cannot be simulated.
+    """
+    scenario = replayed(scenario_under(node, settings))
+    for step, result in zip(scenario.steps, simulate(scenario).steps, strict=True):
+        if isinstance(step, Create) and isinstance(result, Created) and not result.admitted:
+            yield f"{'/'.join(step.pod.key)}: {result.reason}: {result.message}"
+
+
+def notes(node: LiveNode, document: Document) -> Iterator[str]:
+    """Yield what the prediction lacks, and the prices that only this node pays."""
+    yield from running_section(node)[1]
+    settings, view = settings_of(document), node.view
+    aligns, pins_memory = settings.policy != PolicyName.NONE, settings.memory_policy == "Static"
+    if view.nri and (aligns or pins_memory or settings.cpu_policy == "static"):
+        yield "nri.mode: exclusive is active, and these settings would make it inactive (docs/nri.md)."
+    if aligns and (gates := list(filter(settings.enables, NOT_PREDICTED_GATES))):
+        yield f"numaplace does not steer with the feature gate {gates[0]}, whose effect is not simulated."
+    with_memory = {id_ for id_, sizes in view.machine_memory.items() if sizes.get(MEMORY)}
+    lacking = with_memory ^ set(view.topology.nodes_with_cpus)
+    if lacking and pins_memory and settings.policy == PolicyName.SINGLE_NUMA_NODE:
+        yield f"Pods with exclusive CPUs cannot use a NUMA node without CPUs or memory: {ranges(lacking)}."
