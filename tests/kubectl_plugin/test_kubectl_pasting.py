@@ -39,6 +39,11 @@ def printed(text, command="assess", *options, err=""):
         (["--server=me:secret@a:1"], "--server=a:1", "--kube-apiserver=a:1"),
         (["--tls-server-name=a"], "--tls-server-name=a", "--kube-tls-server-name=a"),
         (["--context=a", "--cluster=b"], "--context=a --cluster=b", "--kube-context=CONTEXT"),
+        (
+            ["--kubeconfig=/a", "--cluster=b"],
+            "--cluster=b --kubeconfig=/a",
+            "--kube-context=CONTEXT --kubeconfig=/a",
+        ),
         (["--proxy-url=socks5://me:secret@a:1"], "--proxy-url=socks5://a:1", "--kube-context=CONTEXT"),
     ],
 )

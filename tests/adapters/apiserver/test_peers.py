@@ -11,7 +11,7 @@ import pytest
 from doubles.apiserver import FakeApiServer
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.peers import KNOWN_SECONDS, Peers, account_of
-from numaplace.adapters.apiserver.tokens import AUDIENCE
+from numaplace.adapters.apiserver.tokens import AUDIENCE, REFUSED_SECONDS
 from numaplace.util.errors import PeerError
 
 PODS = "/api/v1/namespaces/infra/pods"
@@ -183,3 +183,12 @@ async def test_the_gate_is_recognized_within_a_second_after_an_outage(api, clien
         clock.now += 1
     api.refuse.clear()
     assert await peers.account_has("gate", "10.0.0.6", bearer)
+
+
+async def test_a_client_with_an_invalid_token_causes_one_review_in_five_seconds(api, client):
+    clock = Clock()
+    peers = Peers(client, Account(), clock)
+    for _ in range(2 * int(REFUSED_SECONDS)):
+        assert not await peers.account_has("gate", "10.0.0.6", "expired")
+        clock.now += 1
+    assert len(api.requests) == 2
