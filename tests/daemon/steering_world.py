@@ -109,6 +109,7 @@ class World:
             metrics=self.metrics,
             log=self.log,
             clock=context.clock,
+            chance=lambda: 0.5,
         )
         self.steerer = SteeringController(
             context, self.settings, probe=self.probe, checkpoint=self.checkpoint, breaker=BreakerBox()

@@ -4,20 +4,25 @@ from __future__ import annotations
 
 import json
 import os
+from collections import Counter
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 from cluster_site import NODE, env_of
 from daemon_site import GPU, http_anywhere, until
 from gated_site import TIMES, bind, box, spec
+from numaplace.adapters.apiserver.watch import PODS
 from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.core.model.names import MARKER
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.endpoints import STARTING_SECONDS
 from numaplace.daemon.marker_delay import LONGEST_SECONDS, RECORD
+from numaplace.util.pacing import Retries
 from steering_site import gpu_site
+from virtual_time import skip
 from yaml import safe_load
 
+AN_HOUR = {"first_seconds": 3600, "longest_seconds": 3600}
 GATE_PODS = "/api/v1/namespaces/infra/pods"
 DELAYED = f"{MARKER} is not offered until pods can be steered: "
 
@@ -31,10 +36,10 @@ class Booted:
         api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": {"kubeletVersion": "v1.37.2"}}}
         self.set_gate(ready=True)
 
-    def set_gate(self, *, ready):
+    def set_gate(self, *, ready, others=()):
         status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}
         self.api.objects.by_path[GATE_PODS] = {
-            "items": [{"spec": {"serviceAccountName": "gate"}, "status": status}]
+            "items": [{"spec": {"serviceAccountName": "gate"}, "status": one} for one in (status, *others)]
         }
 
     @asynccontextmanager
@@ -93,13 +98,46 @@ async def test_the_marker_comes_when_pods_can_be_steered_and_devices_come_at_onc
         assert await node.spread(served) == [0, 1]
 
 
-async def test_the_marker_waits_for_a_gate_that_is_starting_too(node):
-    node.set_gate(ready=False)
+@pytest.mark.parametrize("phases", [(), ("Failed", "Succeeded")], ids=["alone", "beside ended pods"])
+async def test_the_marker_waits_for_a_gate_that_is_starting_too(node, phases):
+    """A pod that its kubelet has rejected has no condition ``Ready``."""
+    node.set_gate(ready=False, others=[{"phase": phase} for phase in phases])
     async with node.daemon() as served:
         await until(lambda: served.node.services.probe.aligns)
         await served.says(DELAYED + "the gate has no ready replica", status=503)
         assert not node.offers_marker
         node.set_gate(ready=True)
+        await node.ready_with_marker(served)
+
+
+@pytest.mark.parametrize("state", ["only an ended pod", "no permission"])
+async def test_the_marker_does_not_wait_for_a_gate_that_will_not_be_seen_ready(node, state):
+    node.set_gate(ready=False)
+    if state == "no permission":
+        node.api.verbs["pods"] = ["watch"]
+    else:
+        node.api.objects.by_path[GATE_PODS]["items"][0]["status"]["phase"] = "Succeeded"
+    async with node.daemon() as served:
+        await node.ready_with_marker(served)
+        assert not served.log.events("offering the marker although pods cannot be steered")
+
+
+@pytest.mark.parametrize("calls", [("objects", "list"), ("configz",)], ids=["all", "only configz"])
+async def test_a_starting_daemon_waits_as_long_as_the_api_server_asks(node, calls):
+    async def let_pass(seconds):
+        for _ in range(seconds):
+            skip(1)
+            await served.page("/readyz")
+
+    node.api.refuse, node.api.retry_after = dict.fromkeys(calls, 429), "30"
+    async with node.daemon() as served:
+        await served.says("429", status=503)
+        await until(lambda: {GATE_PODS, PODS} <= {path for _, path, _ in node.api.requests})
+        await let_pass(20)
+        # A lookup reads the Node twice, and the list of pods is followed by a watch.
+        assert max(Counter(path for _, path, _ in node.api.requests).values()) <= 2
+        node.api.refuse.clear()
+        await let_pass(12)
         await node.ready_with_marker(served)
 
 
@@ -189,7 +227,7 @@ async def test_an_upgrade_waits_until_the_new_daemon_can_steer_or_for_half_a_min
 
 
 async def test_the_watch_of_pods_resumes_as_soon_as_the_kubelet_is_known(node, monkeypatch):
-    monkeypatch.setattr("numaplace.adapters.apiserver.watch.retry_after_seconds", lambda _: 3600)
+    monkeypatch.setattr("numaplace.adapters.apiserver.watch.Retries", lambda **_: Retries(**AN_HOUR))
     node.api.refuse |= {"objects": 503, "list": 503}
     async with node.daemon() as served:
         await until(lambda: served.node.services.cluster.responded)

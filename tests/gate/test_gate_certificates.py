@@ -7,8 +7,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from adapters.apiserver.cluster_tools import client_of
 from doubles.apiserver import FakeApiServer
-from numaplace.gate.certificates import KeyPair, SecretCertificate, self_signed
+from gate_site import gate_site
+from numaplace.gate.certificates import DirectoryCertificate, KeyPair, SecretCertificate, self_signed
 from numaplace.util.errors import PeerError
+from virtual_time import monotonic, skip
+from waiting import until
 
 SECRETS = "/api/v1/namespaces/ns/secrets"
 CONFIGURATIONS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
@@ -151,3 +154,17 @@ async def test_a_missing_mutating_configuration_is_reported_and_bindings_are_ser
     with pytest.raises(PeerError, match="404"):
         await replica.refresh()
     assert cluster.trusts(replica.current)
+
+
+async def test_a_refresh_is_not_repeated_before_its_retry_after(tmp_path, monkeypatch):
+    times = []
+
+    async def refuse(_):
+        times.append(monotonic())
+        raise PeerError("too many requests", code="429", retry_after_seconds=30)
+
+    async with gate_site(tmp_path) as site:
+        monkeypatch.setattr(DirectoryCertificate, "refresh", refuse)
+        await site.wait_metric("problem", {"certificate": 1})
+        await until(lambda: skip(1) or len(times) > 1, limit_seconds=60)
+    assert times[1] - times[0] >= 30

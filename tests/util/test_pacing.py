@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 import pytest
-from numaplace.util.pacing import Backoff, TokenBucket, TokenBuckets
+from numaplace.util.pacing import Backoff, Retries, TokenBucket, TokenBuckets
 from numaplace.util.recent import Recent
 
 
@@ -44,3 +44,9 @@ def test_chance_spreads_pauses_around_their_length() -> None:
     numbers = iter((0.0, 0.5, 1.0))
     backoff = Backoff(first_seconds=2.0, longest_seconds=2.0, chance=lambda: next(numbers))
     assert [backoff.pause() for _ in range(3)] == [1.0, 2.0, 3.0]
+
+
+def test_retries_have_jitter_and_never_come_before_the_servers_time() -> None:
+    pauses = {Retries(first_seconds=2.0, longest_seconds=2.0).after(30) for _ in range(20)}
+    assert len(pauses) > 1
+    assert 31 <= min(pauses) <= max(pauses) <= 33

@@ -30,6 +30,7 @@ from numaplace.gate.waiting import Waiting
 from numaplace.metrics.gate import GateMetrics, Problem
 from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
+from numaplace.util.pacing import Retries
 from numaplace.util.problem_log import ProblemLog
 from numaplace.util.supervise import end_tasks, supervise
 
@@ -188,11 +189,14 @@ class Gate:
 
     async def _keep_certificate(self) -> None:
         seconds, serving = self._settings.certificate_seconds, b""
+        retries = Retries(first_seconds=seconds, longest_seconds=seconds)
         while True:
-            problem = ""
+            problem, retry_after_seconds = "", 0.0
             try:
                 await self._certificate.refresh()
             except (PeerError, OSError, ValueError) as error:
+                if isinstance(error, PeerError):
+                    retry_after_seconds = error.retry_after_seconds
                 if not (isinstance(error, PeerError) and error.code == CONFLICT):
                     problem = f"it cannot renew its certificate: {error}"
             if (pair := self._certificate.current) is not None:
@@ -205,4 +209,5 @@ class Gate:
                 if not problem and datetime.now(UTC) < pair.starts:
                     problem = f"its certificate is not valid before {pair.starts.isoformat()}"
             self._report(Problem.CERTIFICATE, problem)
-            await asyncio.sleep(seconds if pair else min(seconds, 1.0))
+            longest = seconds if pair else min(seconds, 1.0)
+            await asyncio.sleep(retries.after(retry_after_seconds, longest_seconds=longest))

@@ -111,10 +111,14 @@ NO_PEER_ANSWERS = "NO_PEER_ANSWERS"
 
 
 class PeerError(NumaplaceError):
-    """A peer (kubelet, vendor plugin, API server) has failed, or has sent an invalid response."""
+    """A peer (kubelet, vendor plugin, API server) has failed, or has sent an invalid response.
 
-    def __init__(self, message: str, *, code: str = "UNKNOWN") -> None:
+    ``retry_after_seconds`` is the pause that the peer has requested with ``Retry-After``, or 0.
+    """
+
+    def __init__(self, message: str, *, code: str = "UNKNOWN", retry_after_seconds: float = 0.0) -> None:
         self.code = code
+        self.retry_after_seconds = retry_after_seconds
         super().__init__(message)
 
     @property

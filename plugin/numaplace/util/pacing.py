@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable, Hashable
 
 from numaplace.util.recent import Recent
@@ -80,3 +81,23 @@ class Backoff:
     def reset(self) -> None:
         """Begin with the first pause again."""
         self._next_seconds = self._first
+
+
+class Retries(Backoff):
+    """The back-off of every loop that calls the API server. Its pauses always have jitter."""
+
+    def __init__(
+        self,
+        *,
+        first_seconds: float,
+        longest_seconds: float,
+        growth: float = 2.0,
+        chance: Callable[[], float] = random.random,
+    ) -> None:
+        super().__init__(
+            first_seconds=first_seconds, longest_seconds=longest_seconds, growth=growth, chance=chance
+        )
+
+    def after(self, retry_after_seconds: float, *, longest_seconds: float | None = None) -> float:
+        """Return the seconds to wait: the server's ``Retry-After``, and then the next ``pause``."""
+        return retry_after_seconds + self.pause(longest_seconds=longest_seconds)

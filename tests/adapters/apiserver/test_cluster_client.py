@@ -12,6 +12,7 @@ from doubles.apiserver import FakeApiServer
 from numaplace.adapters.apiserver.client import CONFLICT, MERGE_PATCH, ApiClient
 from numaplace.adapters.apiserver.responses import Limits
 from numaplace.util.errors import PeerError
+from virtual_time import skip
 from waiting import until
 
 THINGS = "/apis/example.com/v1/things"
@@ -256,3 +257,19 @@ async def test_an_error_of_whoever_reads_lines_is_not_the_servers(
     api.bookmark()
     with pytest.raises(ours, match="a bug"):
         await read()
+
+
+@pytest.mark.parametrize("status", [429, 503])
+async def test_a_request_is_not_repeated_before_its_retry_after(api, client, status):
+    for name in "ab":
+        await client.request("POST", THINGS, body=thing(name))
+    api.refuse_once["objects"], api.retry_after = status, "30"
+    for remaining in (30, 20, 10):
+        with pytest.raises(PeerError, match="objects is refused") as caught:
+            await client.request("GET", f"{THINGS}/a")
+        assert caught.value.code == str(status)
+        assert caught.value.retry_after_seconds == pytest.approx(remaining, abs=2)
+        await client.request("GET", f"{THINGS}/b")
+        skip(10)
+    await client.request("GET", f"{THINGS}/a")
+    assert [path for _, path, _ in api.requests].count(f"{THINGS}/a") == 2

@@ -20,6 +20,7 @@ from numaplace.adapters.apiserver.sender import (
     SenderClocks,
 )
 from numaplace.util.errors import PeerError
+from virtual_time import skip
 from waiting import until
 
 NOTE = Note("default", "p", "uid-p", "main", "NUMAPlaced", "on NUMA 1", "vf-1")
@@ -154,7 +155,7 @@ def test_names_and_messages_have_the_length_that_the_api_server_takes() -> None:
 
 async def test_retry_after_is_added_to_the_pause(api, client):
     api.refuse_once["events"], api.retry_after = 429, "20"
-    async with Sent(client).running() as sent:
+    async with Sent(client, slept=lambda: skip(21)).running() as sent:
         sent.sender.put(NOTE)
         await until(lambda: sent.results == ["sent"])
     assert sent.sleeps == [21.0]

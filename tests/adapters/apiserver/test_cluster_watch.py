@@ -5,7 +5,7 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from itertools import cycle
+from itertools import chain, cycle
 
 import pytest
 from cluster_tools import NODE, client_of, pod_json
@@ -15,6 +15,7 @@ from numaplace.adapters.apiserver.listing import fetch_pods
 from numaplace.adapters.apiserver.pods import PodStore
 from numaplace.adapters.apiserver.watch import Selection, Watch, WatchObserver, WatchTimes
 from numaplace.util.errors import PeerError
+from virtual_time import skip
 from waiting import until
 
 
@@ -32,7 +33,10 @@ class Watched:
 
 
 @asynccontextmanager
-async def watching(client: ApiClient, times: WatchTimes | None = None) -> AsyncIterator[Watched]:
+async def watching(
+    client: ApiClient, times: WatchTimes | None = None, *, skips: bool = False
+) -> AsyncIterator[Watched]:
+    """Pauses take no time, unless ``skips`` advances the clock by them."""
     seen = Watched()
 
     def count(by: int) -> None:
@@ -40,6 +44,8 @@ async def watching(client: ApiClient, times: WatchTimes | None = None) -> AsyncI
 
     async def sleep(seconds: float) -> None:
         seen.pauses.append(seconds)
+        if skips:
+            skip(seconds)
         await asyncio.sleep(0.002)
 
     watch = Watch(
@@ -211,6 +217,36 @@ async def test_a_watch_that_ends_at_once_is_no_busy_loop(api: FakeApiServer, cli
     assert seen.pauses[:3] == [1.0, 2.0, 4.0]
 
 
+@pytest.mark.parametrize("end", [FakeApiServer.close_connections, FakeApiServer.hang_up])
+async def test_a_watch_that_a_load_balancer_cuts_when_idle_resumes_within_a_second(api, client, end):
+    api.refuse["list"] = 500
+    async with watching(client) as seen:
+        await until(lambda: 60 in seen.pauses)
+        api.refuse.clear()
+        await until(lambda: seen.up)
+        del seen.pauses[:], seen.failures[:]
+        for number in range(2, 6):
+            skip(10)
+            end(api)
+            await until(lambda number=number: seen.calls.count(("watch", "OK")) == number)
+        assert (seen.pauses, seen.failures) == ([0.4] * 4, [])
+        api.close_connections()
+        await until(lambda: len(seen.pauses) == 5)
+    assert (seen.pauses[4], len(seen.failures)) == (1, 1), "a watch that is cut at once has failed"
+
+
+async def test_an_error_status_is_a_failure_however_long_the_watch_has_lasted(api, client):
+    watched = api.watched
+    error = {"type": "ERROR", "object": {"kind": "Status", "code": 504}}
+    api.watched = lambda *arguments: chain(watched(*arguments), [error])
+    async with watching(client) as seen:
+        await until(lambda: seen.up)
+        skip(10)
+        api.hang_up()
+        await until(lambda: seen.pauses)
+    assert (seen.pauses[0], seen.failures[0].code) == (1, "504")
+
+
 async def test_a_quiet_watch_is_opened_again_without_an_error(api: FakeApiServer, client: ApiClient) -> None:
     async with watching(client, WatchTimes(silence=0.05)) as seen:
         await until(lambda: seen.calls.count(("watch", "OK")) >= 3)
@@ -269,8 +305,8 @@ async def test_a_list_that_is_too_large_in_any_pages_is_a_failure(
 )
 async def test_retry_after_is_added_to_the_pause(api, client, header, delay):
     api.refuse["watch"], api.retry_after = 429, header
-    async with watching(client) as seen:
-        await until(lambda: len(seen.pauses) >= 8)
+    async with watching(client, skips=True) as seen:
+        await until(lambda: len(seen.pauses) >= 8, limit_seconds=3 * 3600)
     assert seen.pauses[:2] == [delay + 1, delay + 2]
     assert seen.calls.count(("list", "OK")) == 1, "an overloaded server gets no further list"
 

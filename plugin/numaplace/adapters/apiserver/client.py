@@ -3,6 +3,11 @@
 The asyncio client of the ``kubernetes`` package sends the requests (``adapters.apiserver.library``). That
 package is imported in a thread at the first request, so this module is cheap to import. If the server closes
 a connection without a response, a request that is safe to repeat is sent once more; a POST or PATCH is not.
+
+After a response with ``Retry-After``, the same method and path are not sent until that time has passed. Such
+a request fails at once with the same error, because some callers are in a pod's admission and cannot wait.
+Loops sleep through that time instead (``util.pacing.Retries``). Other paths are not affected: the server also
+sends the header for one resource whose cache is starting, or for one namespace that has too many Events.
 """
 
 from __future__ import annotations
@@ -17,6 +22,7 @@ from typing import TYPE_CHECKING, Final
 from numaplace.adapters.apiserver.credentials import CREDENTIALS, Credentials
 from numaplace.adapters.apiserver.responses import Limits, StatusError
 from numaplace.util.errors import PeerError
+from numaplace.util.recent import Recent
 from numaplace.util.threads import in_thread
 
 if TYPE_CHECKING:
@@ -31,11 +37,6 @@ CONFLICT: Final = "409"
 """An object of this name exists already (POST), or it has changed since it was read (PUT)."""
 
 _LIBRARY = "numaplace.adapters.apiserver.library"
-
-
-def retry_after_seconds(error: PeerError) -> float:
-    """Return the delay that the server requested. Callers add their own random back-off to it."""
-    return error.retry_after_seconds if isinstance(error, StatusError) else 0.0
 
 
 class ApiClient:
@@ -62,6 +63,7 @@ class ApiClient:
         self._session: Session | None = None
         self._renew_at = 0.0
         self._closed = False
+        self._postponed = Recent[tuple[str, str], tuple[float, str, str]]()
 
     async def request(
         self,
@@ -137,10 +139,16 @@ class ApiClient:
         body: object = None,
         content_type: str = JSON,
     ) -> tuple[Session, ClientResponse]:
+        clock = asyncio.get_running_loop().time
+        until, message, code = self._postponed.get((method, path), (0.0, "", ""))
+        if (seconds := until - clock()) > 0:
+            raise PeerError(message, code=code, retry_after_seconds=seconds)
         session = await self._current_session()
         try:
             return session, await session.send(method, path, query, body=body, content_type=content_type)
         except StatusError as error:
+            if seconds := error.retry_after_seconds:
+                self._postponed.put((method, path), (clock() + seconds, str(error), error.code))
             if error.code == "401" and session is self._session:
                 self._credentials.rejected()
                 self._retire()

@@ -30,13 +30,12 @@ class CertificateError(PeerError):
 
 
 class StatusError(PeerError):
-    """A response with an error status. ``retry_after_seconds`` is its ``Retry-After``, or 0."""
+    """A response with an error status. ``retry_after`` is its header ``Retry-After``."""
 
     def __init__(self, message: str, *, status: int, retry_after: str) -> None:
-        super().__init__(message, code=str(status))
         # The header may also contain a date. Like client-go, ignore that form.
         seconds = float(retry_after) if retry_after.isdecimal() else 0.0
-        self.retry_after_seconds = min(seconds, MAX_RETRY_AFTER_SECONDS)
+        super().__init__(message, code=str(status), retry_after_seconds=min(seconds, MAX_RETRY_AFTER_SECONDS))
 
 
 @dataclass(frozen=True, slots=True)

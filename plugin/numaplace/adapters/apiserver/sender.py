@@ -15,11 +15,11 @@ from datetime import datetime
 from typing import Final
 from urllib.parse import quote
 
-from numaplace.adapters.apiserver.client import CONFLICT, ApiClient, retry_after_seconds
+from numaplace.adapters.apiserver.client import CONFLICT, ApiClient
 from numaplace.adapters.apiserver.events import Note, event_object
 from numaplace.adapters.apiserver.responses import UNAVAILABLE
 from numaplace.util.errors import PeerError
-from numaplace.util.pacing import Backoff, TokenBucket
+from numaplace.util.pacing import Retries, TokenBucket
 
 BURST: Final = 25
 REFILL_SECONDS: Final = 2.0
@@ -101,7 +101,7 @@ class EventSender:
     async def _deliver(self, note: Note, since: float, at: datetime) -> str:
         path = f"/api/v1/namespaces/{quote(note.namespace, safe='')}/events"
         event = event_object(note, node_name=self._node_name, at=at)
-        backoff = Backoff(
+        retries = Retries(
             first_seconds=FIRST_PAUSE_SECONDS,
             longest_seconds=LONGEST_PAUSE_SECONDS,
             chance=self._clocks.chance,
@@ -119,7 +119,7 @@ class EventSender:
                     old = self._clocks.monotonic() - since > GIVEN_UP_AFTER_SECONDS
                     if old or error.code not in _TRANSIENT:
                         return FAILED
-                await self._clocks.sleep(retry_after_seconds(error) + backoff.pause())
+                await self._clocks.sleep(retries.after(error.retry_after_seconds))
             else:
                 self._refusals = 0
                 return SENT

@@ -12,21 +12,24 @@
   all reconnect at once. The pauses are longest if a permission is missing or the API is not served. A single
   401 or 403 does not count as a missing permission, because a server that has just started rejects all
   clients until it has loaded its roles.
+- A watch that has lasted resumes within a second, even if its connection was cut. Load balancers cut idle
+  connections, often after 50 or 60 seconds. If the server is really gone, the next attempt reports that.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
-from numaplace.adapters.apiserver.client import ApiClient, retry_after_seconds
+from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.objects import Change, Kind
 from numaplace.adapters.apiserver.responses import MAX_REASON_LENGTH, TOO_LARGE, UNAVAILABLE
 from numaplace.util.errors import PeerError
-from numaplace.util.pacing import Backoff
+from numaplace.util.pacing import Retries
 from numaplace.util.slices import in_slices
 
 PODS = "/api/v1/pods"
@@ -45,6 +48,12 @@ does not make all nodes list again.
 
 _NOT_ABOUT_THE_VERSION = NOT_PERMITTED | {UNAVAILABLE, "429", "CREDENTIALS"}
 """The errors in opening a watch that a new list would not fix."""
+
+LASTED_SECONDS = 3.0
+"""A watch that was open for this long has worked."""
+
+RESUME_SECONDS = 0.8
+"""The longest of the random pauses after a watch that has worked."""
 
 REST = 4.0
 """After each event, the watch sleeps for this multiple of the CPU time that the event took.
@@ -203,43 +212,52 @@ class Watch(Generic[T]):
         self._from_cache = True
         self._lister = Lister(client, selection)
         self._empty_watches = 0
+        self._opened_at = math.inf
 
     async def run(self) -> None:
         clock = asyncio.get_running_loop().time
         times = self._times
-        backoff = Backoff(
+        retries = Retries(
             first_seconds=times.first_pause, longest_seconds=times.longest_pause, chance=self._chance
         )
         refused = False
         while True:
             began, refused_before, refused = clock(), refused, False
-            delay, code, resumed = 0.0, OK, bool(self._version)
+            delay, code, resumed, self._opened_at = 0.0, OK, bool(self._version), math.inf
             try:
                 if not resumed:
                     await self._list()
                 await self._watch()
             except PeerError as error:
-                code, delay = error.code, retry_after_seconds(error)
+                code, delay = error.code, error.retry_after_seconds
                 refused = code in NOT_PERMITTED
                 if code == GONE:
                     # Not an error: a watch that resumes too late has to list again.
                     self._version, self._from_cache = "", False
-                elif not refused or refused_before:
+                elif (not refused or refused_before) and not self._has_worked(code):
                     self._observer.failed(error)
             if self._empty_watches >= MAX_EMPTY_WATCHES:
                 self._version, self._from_cache = "", False
-            # Reset the back-off only if the attempt lasted longer than the longest pause. So the pauses also
-            # grow if the server accepts each watch, but ends it at once.
+            # Only an attempt that has lasted resets the back-off. So the pauses also grow if the server
+            # accepts each watch, but ends it at once.
             if clock() - began > times.longest_pause:
-                backoff.reset()
-            if resumed and code == GONE:
+                retries.reset()
+            if self._has_worked(code):
+                retries.reset()
+                pause = RESUME_SECONDS * self._chance()
+            elif resumed and code == GONE:
                 # This is usual after the server has restarted. A short pause is enough, because the pause
                 # before this watch has already spread the nodes out.
                 pause = times.first_pause * (0.5 + self._chance())
             else:
                 lasting = (refused and refused_before) or code == NOT_FOUND
-                pause = backoff.pause(longest_seconds=times.not_permitted_pause if lasting else None)
-            await self._sleep(delay + pause)
+                pause = retries.after(delay, longest_seconds=times.not_permitted_pause if lasting else None)
+            await self._sleep(pause)
+
+    def _has_worked(self, code: str) -> bool:
+        """Return whether the watch that has just ended with this code has lasted without an error status."""
+        lasted_seconds = asyncio.get_running_loop().time() - self._opened_at
+        return code in (OK, UNAVAILABLE) and lasted_seconds >= LASTED_SECONDS
 
     async def _list(self) -> None:
         try:
@@ -262,7 +280,7 @@ class Watch(Generic[T]):
         began = False
         try:
             async with self._client.lines(self._path, query, silence_seconds=self._times.silence) as lines:
-                began = True
+                began, self._opened_at = True, asyncio.get_running_loop().time()
                 self._empty_watches += 1
                 self._observer.called("watch", OK)
                 self._observer.connected()

@@ -61,6 +61,7 @@ class KnownKubelet:
     - ``differences`` says how the kubelet's configuration file differs from ``settings``. numaplace's setting
       ``kubelet.configFile`` has the path of that file.
     - ``from_configz`` is false if the settings come from a file, which lacks the kubelet's flags.
+    - ``retry_after_seconds`` is the pause that the API server has requested before the next lookup.
     """
 
     settings: KubeletSettings | None = None
@@ -72,6 +73,7 @@ class KnownKubelet:
     differences: str = ""
     from_configz: bool = False
     version_is_outdated: bool = False
+    retry_after_seconds: float = 0.0
 
     @property
     def may_list_ended_pods(self) -> bool:

@@ -22,7 +22,6 @@ from functools import partial
 from typing import Any
 
 from numaplace.adapters.apiserver.budget import Budget, Share
-from numaplace.adapters.apiserver.client import retry_after_seconds
 from numaplace.adapters.apiserver.watch import NOT_FOUND, NOT_PERMITTED, OK, Selection, Watch, WatchObserver
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, PodKey, ResourceName
@@ -46,7 +45,7 @@ from numaplace.daemon.features.dra.objects import (
 )
 from numaplace.daemon.resources.sources import roots_of
 from numaplace.util.errors import PeerError
-from numaplace.util.pacing import Backoff
+from numaplace.util.pacing import Retries
 from numaplace.util.patience import patient_timeout
 from numaplace.util.problem_log import ProblemLog
 from numaplace.util.threads import in_thread_until_done
@@ -199,7 +198,7 @@ class ClaimTracker(Feature):
         A few claims are read at a time, and only one at a time after a failure. So one pod cannot delay the
         reads for other pods much.
         """
-        backoff = Backoff(first_seconds=0.2, longest_seconds=60.0, chance=random.random)
+        retries = Retries(first_seconds=0.2, longest_seconds=60.0)
         unread = [key for key in _claim_keys(pod) if not isinstance(self._allocations.get(key), Allocation)]
         count = PARALLEL_REQUESTS
         while unread:
@@ -209,8 +208,8 @@ class ClaimTracker(Feature):
             unread += failed
             count = 1 if failed else PARALLEL_REQUESTS
             if error := next(iter(failed.values()), None):
-                pause = backoff.pause(longest_seconds=300.0 if error.code in NOT_PERMITTED else None)
-                await asyncio.sleep(retry_after_seconds(error) + pause)
+                longest = 300.0 if error.code in NOT_PERMITTED else None
+                await asyncio.sleep(retries.after(error.retry_after_seconds, longest_seconds=longest))
 
     async def _read_claim(self, pod: Pod, key: ClaimKey) -> PeerError | None:
         """Read a claim, and store its allocation or the reason why it has none.

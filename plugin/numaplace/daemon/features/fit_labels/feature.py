@@ -17,7 +17,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Protocol
 
-from numaplace.adapters.apiserver.client import retry_after_seconds
 from numaplace.adapters.apiserver.node_labels import fetch_labels, patch_labels
 from numaplace.adapters.apiserver.watch import NOT_PERMITTED
 from numaplace.api.fit_labels import FitLabelsStatus
@@ -32,7 +31,7 @@ from numaplace.daemon.arrivals import Arrivals
 from numaplace.daemon.feature import Endpoint, Feature, NodeServices, Tasks, ready_made
 from numaplace.util.cancelling import being_cancelled
 from numaplace.util.errors import PeerError
-from numaplace.util.pacing import Backoff
+from numaplace.util.pacing import Retries
 from numaplace.util.problem_log import ProblemLog
 from numaplace.util.subscribers import Subscribers
 from numaplace.util.waiting import until_set
@@ -136,15 +135,13 @@ class FitLabelsFeature(Feature):
 
     async def _follow(self) -> None:
         times = self._times
-        retries = Backoff(
-            first_seconds=times.first_retry, longest_seconds=times.longest_retry, chance=random.random
-        )
+        retries = Retries(first_seconds=times.first_retry, longest_seconds=times.longest_retry)
         while True:
             try:
                 wrote = await self._sync()
             except PeerError as error:
                 self._failed(error)
-                await asyncio.sleep(retry_after_seconds(error) + retries.pause())
+                await asyncio.sleep(retries.after(error.retry_after_seconds))
                 continue
             retries.reset()
             await asyncio.sleep(times.write if wrote else times.compute)
