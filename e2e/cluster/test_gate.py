@@ -117,7 +117,7 @@ def test_a_pod_that_cannot_be_aligned_waits_and_runs_where_it_is_nominated(gated
     assert gated.phases() == {"Running": NUMA_NODES, "Pending": 1}
     (denial,) = filter(None, map(denial_of, gated.pods().values()))
     assert "node n1 would reject the pod" in denial
-    assert "UTC it is bound anyway" in denial
+    assert "UTC numaplace no longer holds it back" in denial
     assert "default/wide-" in str(gated.workers[0].daemon.page("/steering")["gate"]["deniedPods"])
     print(denial)
     # Without a replica, a binding would pass. The daemons recognise these replicas by their token.

@@ -20,6 +20,7 @@ from harness.waiters import until
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.pod import parse_amounts
 
+BY_PACK = r"\bpack: NUMA|\(strategy most-allocated\)"
 HEALTHY = r"(?m)^\d+ ok: no problem found$"
 FINDINGS = "kubectl numaplace doctor --all-nodes -o json || true"
 POLICIES = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies"
@@ -47,7 +48,7 @@ def assert_gpus_are_packed(fresh: Fresh, running: str) -> None:
     assert [fresh.numa_nodes(pod) for pod in pods] == [home, home, {0, 1} - home, home]
     event = until(lambda: fresh.site.node.event(pods[0], "NUMAPlaced"), "the Event")
     print(event["message"])
-    assert "most-allocated" in event["message"]
+    assert re.search(BY_PACK, event["message"])
 
 
 def test_the_readme_then_the_upgrade_then_the_removal(fresh: Fresh) -> None:
@@ -303,7 +304,7 @@ def test_the_installation_guide_from_observing_to_placing(fresh: Fresh) -> None:
 
     guide.run("kubectl wait")
     until(lambda: node.event("numaplace-try", "NUMAPlaced"), "the Event")
-    assert "most-allocated" in guide.run("describe")
+    assert re.search(BY_PACK, guide.run("describe"))
     assert "default/numaplace-try" in fresh.shell(f"kubectl numaplace inspect {node.name}").out
     assert fresh.shell("kubectl numaplace report").out.startswith("0 containers")
     home = fresh.numa_nodes(running)

@@ -162,7 +162,7 @@ def test_a_hint_for_spreading_beside_a_static_cpu_manager(run, tmp_path, kubelet
     file.write_text(yaml.safe_dump(document))
     result = run("config", "check", str(file))
     assert result.code == 0
-    assert ("warning: least-allocated spreads devices less" in result.err) == hinted
+    assert ("warning: devices are spread unevenly" in result.err) == hinted
 
 
 VALUES = """

@@ -106,7 +106,7 @@ def printed() -> str:
 
 def test_only_requested_resources_are_scored_as_in_an_installation(runs: dict[Any, Any]) -> None:
     """Without pod specs, the GPUs in use on NUMA node 1 would draw the VFs to its empty NIC."""
-    assert runs["most-allocated", ""]["firewall"]["why"] == {VF: "most-allocated: NUMA 0 scores 37, NUMA 1 1"}
+    assert runs["most-allocated", ""]["firewall"]["why"] == {VF: "pack: NUMA 0 scores 37, NUMA 1 1"}
 
 
 def test_it_draws_each_goal_and_concludes(printed: str) -> None:
@@ -140,8 +140,8 @@ def test_verbose_adds_the_reasons(runs: dict[Any, Any]) -> None:
         for pod in ARRIVING
     )
     lines = run_table(DemoRun(PACK, landings, Counter()), colour=False).splitlines()
-    assert lines[0] == "strategy: most-allocated"
-    assert " ".join(lines[3].split()) == "firewall 2 sriov_vf 0 most-allocated: NUMA 0 scores 37, NUMA 1 1"
+    assert lines[0] == "pack"
+    assert " ".join(lines[3].split()) == "firewall 2 sriov_vf 0 pack: NUMA 0 scores 37, NUMA 1 1"
 
 
 async def test_the_reason_is_that_of_the_pods_own_devices() -> None:

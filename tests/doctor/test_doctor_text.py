@@ -31,10 +31,11 @@ def test_text_for_people() -> None:
     assert lines[:4] == [
         "numa",
         "  ok       two nodes",
-        "  warning  all on one",
+        "  warning  all on one [devices-on-one-numa-node]",
         "           seen: NUMA 0: 4",
     ]
     assert max(map(len, lines)) <= WIDTH
+    assert "  problem  no socket [socket-missing]" in lines
     assert "read somewhere" not in text
     assert lines[-1] == "1 problem, 1 warning, 1 unknown, 1 ok: action needed"
     assert as_text(FINDINGS[:2]).endswith("1 warning, 1 ok: see the advice above")

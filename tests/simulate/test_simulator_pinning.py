@@ -283,7 +283,7 @@ def test_explain_shows_a_whole_plan(tmp_path):
     out = io.StringIO()
     assert main(["explain", str(file)], Console(out=out, err=io.StringIO(), env={})) == 0
     text = out.getvalue()
-    assert "numaplace best-effort, scope container, strategy least-allocated" in text
+    assert "numaplace best-effort, scope container, goal spread (least-allocated)" in text
     assert "Container second: 1 x/vf, 2 CPUs" in text
     assert "no: 1 of 2 free" in text, "what the first container has is gone for the second"
     assert "NUMA 1" in text

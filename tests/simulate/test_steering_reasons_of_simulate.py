@@ -69,8 +69,8 @@ def rows(text):
             "spread",
             "steered: NUMA 2 instead of NUMA 1 (least-allocated: NUMA 2 scores 1, NUMA 1 50)",
         ),
-        ((1, 3, 2), "spread", "no steering needed (least-allocated: NUMA 0 scores 25, NUMA 2 50)"),
-        ((2, 2), "pack", "no steering needed (most-allocated: NUMA 0 ties with NUMA 1 at the score 50)"),
+        ((1, 3, 2), "spread", "no steering needed (spread: NUMA 0 scores 25, NUMA 2 50)"),
+        ((2, 2), "pack", "no steering needed (pack: NUMA 0 ties with NUMA 1 at the score 50)"),
         ((4, 1), "pack", "no steering needed (only NUMA 1 can align the request)"),
     ],
 )
@@ -158,8 +158,8 @@ def test_explain_shows_the_wide_candidates_of_a_wide_request(run):
 @pytest.mark.parametrize(
     ("used", "weights", "verdict"),
     [
-        ((3, 1, 2), "", "NUMA 1, decided by: score (least-allocated); without scores it would be NUMA 0."),
-        ((3, 1, 1), "", "NUMA 1, decided by: score (least-allocated), then the lowest ids; without"),
+        ((3, 1, 2), "", "NUMA 1, decided by: score (spread); without scores it would be NUMA 0."),
+        ((3, 1, 1), "", "NUMA 1, decided by: score (spread), then the lowest ids; without"),
         ((1, 1, 1), "", "NUMA 0, decided by: equal scores, then the lowest ids.\nNo steering needed"),
         ((3, 1, 1), f"{VF}=0", "NUMA 0, decided by: the lowest ids.\nNo steering needed"),
     ],
@@ -169,7 +169,7 @@ def test_the_verdict_credits_the_ids_only_with_a_tie(run, used, weights, verdict
     assert verdict in run("explain", document)
 
 
-MISSED = "; least-allocated prefers NUMA 1 (NUMA 1 scores 25, NUMA 0 75)"
+MISSED = "; spread prefers NUMA 1 (NUMA 1 scores 25, NUMA 0 75)"
 
 
 @pytest.mark.parametrize(

@@ -49,7 +49,7 @@ class DemoSetting:
     def title(self) -> str:
         if self.strategy is None:
             return "kubelet alone"
-        return f"{self.strategy}, {self.weights}" if self.weights else str(self.strategy)
+        return f"{self.strategy.goal}, {self.weights}" if self.weights else self.strategy.goal
 
 
 RUNNING = (

@@ -255,7 +255,8 @@ class Decider:
             "binding denied", pod=binding.pod_key, node=binding.node, verdict=response.verdict, cause=cause
         )
         if response.verdict != Verdict.REJECT:
-            return f"{DENIAL_PREFIX}the pod has to wait for node {binding.node}: {cause}"
+            waits = f"the pod has to wait for node {binding.node}: {cause}"
+            return f"{DENIAL_PREFIX}{waits}. The scheduler retries the pod."
         message = f"{DENIAL_PREFIX}node {binding.node} would reject the pod: {cause.removesuffix('.')}."
         message += f" {self._denials.outlook(pod, history)}"
         return self._start_nomination(binding, pod, message, history=history)

@@ -70,8 +70,9 @@ class Denials:
         earlier = _DEADLINE.search(pod.scheduling_message)
         deadline = earlier[0] if earlier else f"From {datetime.now(UTC) + left:%H:%M} UTC"
         return (
-            f"{deadline} it is bound anyway, and fails. If it is too large for the hardware, request less. "
-            "If another node has room, recreate it with a node affinity that excludes this node."
+            f"{deadline} numaplace no longer holds it back, and the kubelet rejects it. If it is too large "
+            "for the hardware, request less. If another node has room, recreate it with a node affinity that "
+            "excludes this node."
         )
 
     def forget(self, pod: PendingPod) -> None:

@@ -63,6 +63,6 @@ def prices(case, words):
         assert all(limits == {MARKER: 1} for limits in change["pods"].values()), f"{words}: add it to costs"
         yield re.escape(MARKER_PRICE)
     if "kubelet" in change:
-        yield r"docs/kubelet\.md|docs/nri\.md#move-from-static|follow the advice of the check"
+        yield r"docs/kubelet\.md|docs/nri\.md#move-from-static|see the findings under"
     if "version" in change:
         yield "drain the node"

@@ -103,7 +103,7 @@ def hints(config: Config) -> Iterator[str]:
     acts = config.serves or config.gate.service_account
     steers = acts and config.strategies - {Strategy.NONE} and not own_strategy
     if steers and policy and policy != PolicyName.NONE and (cause := obstacle(config, policy)):
-        problem = f"the strategy cannot choose the NUMA node under policy {policy}"
+        problem = f"pods cannot follow the goal under policy {policy}"
         yield f"{problem}: {cause}; {advice(config, policy)}"
     for finding in cpus_beside_devices(config, settings, node=None) if settings else ():
         if finding.level is not Level.OK:

@@ -77,7 +77,10 @@ def _daemons_keys(findings: Sequence[Finding]) -> list[str]:
 
 def _lines(finding: Finding, *, colour: bool) -> Iterator[str]:
     mark = paint(finding.level.value, STYLES[finding.level], colour=colour)
-    first, *more = _wrapped(finding.summary)
+    # The manual names findings by their codes. Further lines of a summary may be commands to paste.
+    headline, newline, rest = finding.summary.partition("\n")
+    code = "" if finding.level is Level.OK else f" [{finding.code}]"
+    first, *more = _wrapped(f"{headline}{code}{newline}{rest}")
     yield f"  {mark}{' ' * (_MARGIN - len(finding.level))}{first}"
     parts = [*more]
     if finding.level is not Level.OK and finding.detail:

@@ -172,7 +172,7 @@ def _verdict(decision: DecisionView, policy: PolicyName, *, is_followed: bool) -
         return "No preference: any NUMA node fits."
     text = f"NUMA {numa(decision.hint.mask)}, decided by: {_deciding_rules(decision)}"
     if not is_followed:
-        text = f"The strategy prefers {text}"
+        text = f"The goal prefers {text}"
     elif decision.structural is not None and decision.structural != decision.hint.mask:
         text += f"; without scores it would be NUMA {numa(decision.structural)}"
     if decision.hint.preferred:
@@ -188,7 +188,7 @@ def _deciding_rules(decision: DecisionView) -> str:
     ``decision.rule`` only separates the best two. With the scores 9, 1 and 1 under ``least-allocated``, that
     rule is the lowest id, although the scores have ruled out NUMA node 0.
     """
-    by_score = f"{_WINS[Rule.SCORE]} ({decision.options.strategy})"
+    by_score = f"{_WINS[Rule.SCORE]} ({decision.options.strategy.goal})"
     if decision.rule is Rule.SCORE:
         return by_score
     if decision.rule is Rule.LOWEST_ID and any(one.lost_by is Rule.SCORE for one in decision.masks):

@@ -201,6 +201,6 @@ def _heading(explanation: Explanation, *, colour: bool) -> str:
 
 def _strategy_settings(options: PolicyOptions) -> Iterator[str]:
     if options.strategy is not Strategy.NONE:
-        yield f"strategy {options.strategy}"
+        yield f"goal {options.strategy.goal} ({options.strategy})"
         if options.weights.text:
             yield f"weights {options.weights.text}"

@@ -67,9 +67,8 @@ def run_table(run: DemoRun, *, colour: bool) -> str:
             short = resource.partition("/")[2]
             rows.append((*first, f"{short}: {reason}" if len(landing.why) > 1 else reason))
             first = ("", "", "")
-    title = run.setting.title if run.setting.strategy is None else f"strategy: {run.setting.title}"
     table = render_table(("POD", "REQUEST", "NUMA", "REASON"), rows, colour=colour)
-    return f"{paint(title, BOLD, colour=colour)}\n{table}\n"
+    return f"{paint(run.setting.title, BOLD, colour=colour)}\n{table}\n"
 
 
 def _request(landing: Landing) -> str:

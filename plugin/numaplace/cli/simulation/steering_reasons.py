@@ -68,22 +68,22 @@ def _missed(ranking: Ranking, mask: int | None) -> str:
     wanted = ranking.winner.mask
     if wanted == mask:
         return ""
-    text = f"; {ranking.options.strategy} prefers {numa_text(wanted)}"
+    text = f"; {ranking.options.strategy.goal} prefers {numa_text(wanted)}"
     scores = ranking.scores(wanted, mask)
     return f"{text} ({scores_text(scores)})" if scores else text
 
 
 def _why_best(ranking: Ranking) -> str:
-    winner, runner_up, strategy = ranking.winner, ranking.runner_up, ranking.options.strategy
+    winner, runner_up, goal = ranking.winner, ranking.runner_up, ranking.options.strategy.goal
     best = numa_text(winner.mask)
     if runner_up is None and ranking.avoided:
         return f"each choice but {best} has a NUMA node without CPUs"
     if runner_up is None:
         return f"only {best} can align the request"
     if ranking.rule is Rule.SCORE:
-        return f"{strategy}: {scores_text(ranking.scores(winner.mask, runner_up.mask))}"
+        return f"{goal}: {scores_text(ranking.scores(winner.mask, runner_up.mask))}"
     if ranking.rule is not Rule.LOWEST_ID:
         return f"{best} is the {ranking.rule} set"
     if winner.score and runner_up.score:
-        return f"{strategy}: {best} ties with {numa_text(runner_up.mask)} at the score {winner.score}"
+        return f"{goal}: {best} ties with {numa_text(runner_up.mask)} at the score {winner.score}"
     return "no score, so the lowest id wins"

@@ -66,6 +66,11 @@ class Strategy(StrEnum):
     MOST_ALLOCATED = "most-allocated"
     LEAST_ALLOCATED = "least-allocated"
 
+    @property
+    def goal(self) -> str:
+        """The name that users know from the Helm chart, and that messages use."""
+        return next((goal for goal, strategy in GOALS.items() if strategy is self), "no goal")
+
 
 GOALS = {"pack": Strategy.MOST_ALLOCATED, "spread": Strategy.LEAST_ALLOCATED}
 """The strategy for each value of the Helm chart's ``goal``. Settings accept these words as strategies."""

@@ -83,7 +83,7 @@ def pairs_text(pairs: Sequence[Pair], *, most: int = MAX_PAIRS) -> str:
 def _why_mask(placement: Placement) -> str:
     choice, reasons = placement.choice, placement.choice.reasons
     if placement.outcome is PlacementOutcome.ALL:
-        return "all offered devices were requested"
+        return "it took the last free devices"
     if placement.outcome is PlacementOutcome.NO_TOPOLOGY or choice.mask is None:
         return "the offered devices have no NUMA node"
     chosen = numa_text(choice.mask)
@@ -98,7 +98,7 @@ def _why_mask(placement: Placement) -> str:
         together = " together" if width(choice.mask) > 1 else ""
         sentence = f"only {chosen}{together} can hold the request"
     elif choice.rule is Rule.SCORE:
-        sentence = f"{placement.strategy}: {_compared_scores(choice)}"
+        sentence = f"{placement.strategy.goal}: {_compared_scores(choice)}"
     elif choice.rule is Rule.PREFERRED and reasons.lacking:
         lacking = " and ".join(amount_text(name, amount) for name, amount in reasons.lacking.items())
         whose = "similar containers also use" if reasons.is_guess else "the container also requests"
@@ -133,5 +133,5 @@ def _why_without_scores(choice: MaskChoice) -> str:
     if choice.rule is Rule.BEST_FIT:
         return f"best fit: {chosen} leaves the most room for larger requests"
     if winner.score and len(rivals) > 1 and all(c.score == winner.score for c in rivals):
-        return f"lowest id: {chosen}, all candidates score {winner.score}"
+        return f"the NUMA nodes with room were equally full, so it got the first: {chosen}"
     return f"lowest id: {chosen}"

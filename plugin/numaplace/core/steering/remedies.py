@@ -36,11 +36,11 @@ class Remedy:
 NO_ACTION = Remedy()
 
 _DECLARE = (
-    "name the requests of this node's pods in steering.requests, memory beside the CPUs included; see "
+    "list each pod size of this node in steering.requests, with its CPUs and memory; see "
     "docs/older-clusters.md"
 )
 _OWN_CHOOSER = (
-    "if the strategy matters more than the load of the cards, set the resource's relay.chooser to numaplace"
+    "if the goal matters more than the load of the cards, set the resource's relay.chooser to numaplace"
 )
 _INIT_PRICE = "the initialization can then be slower, and fails if it needs those resources"
 
@@ -96,7 +96,7 @@ REMEDIES: Mapping[Reason, Remedy] = {
     Reason.CONTRADICTED: Remedy(
         for_node="compare the kubelet's flags and drop-in files with the configuration that numaplace reads"
     ),
-    Reason.HELD_OFF: Remedy(for_node="kubectl describe that pod"),
+    Reason.HELD_OFF: Remedy(for_node="read the rejected pod's Events"),
     Reason.FAILED: Remedy(
         for_node="see the steering error in the daemon's log, and report it if it looks like a bug"
     ),

@@ -49,7 +49,7 @@ def forecast_text(forecast: RequestForecast) -> str:
     if stock != steered:
         beside.append(f"without steering {stock}")
     if wanted != steered:
-        beside.append(f"the strategy prefers {wanted}")
+        beside.append(f"the goal prefers {wanted}")
     if beside and forecast.scores:
         beside.append(scores_text(forecast.scores))
     return f"{text} ({'; '.join(beside)})" if beside else text
@@ -74,7 +74,7 @@ _HARMS: Mapping[Harm, str] = {
 def _conflict(refusal: Refusal) -> str:
     one = _request(refusal.request)
     if refusal.other is None:
-        return f"steering cannot lead {one} to the NUMA nodes that the strategy prefers"
+        return f"steering cannot lead {one} to the NUMA nodes that the goal prefers"
     return (
         f"{one} and {_request(refusal.other)} need different NUMA nodes, but steering cannot tell them apart"
     )
@@ -101,7 +101,7 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
     ),
     Reason.POLICY_UNKNOWN: lambda one: one.what,
     Reason.STATE_UNKNOWN: lambda one: f"the node's state is not known: {one.what}",
-    Reason.NO_STRATEGY: lambda _: "no strategy is set",
+    Reason.NO_STRATEGY: lambda _: "no goal is set",
     Reason.NO_RESOURCE: lambda _: "numaplace offers no device that has a NUMA node",
     Reason.KUBELET_STRATEGY: lambda _: "the kubelet applies a strategy itself",
     Reason.KUBELET_UNTESTED: lambda one: one.what,
@@ -115,7 +115,7 @@ _REASONS: Mapping[Reason, Callable[[Refusal], str]] = {
         "a pod with another request could be rejected: if steering.requests is complete, set "
         "steering.trustRequests"
     ),
-    Reason.NOTHING_TO_GAIN: lambda _: "the kubelet's choice already matches the strategy",
+    Reason.NOTHING_TO_GAIN: lambda _: "the kubelet's choice already meets the goal",
     Reason.CONFLICT: _conflict,
     Reason.UNSAFE: lambda one: (
         f"{_request(one.request)} {_HARMS[one.harm] if one.harm else 'would be worse off'}"

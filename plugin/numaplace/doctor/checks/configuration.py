@@ -64,7 +64,7 @@ def _idle_strategy(facts: Facts) -> Iterator[Finding]:
     if relay.unattached and not acts:
         yield Finding.problem(
             "strategy-idle",
-            "the strategy places no pod on this node",
+            "the goal places no pod on this node",
             f"numaplace chooses no devices of {listed(one.resource for one in relay.unattached)}",
-            "follow the advice of the check relay",
+            "see the findings under relay",
         )

@@ -52,7 +52,7 @@ def _alignment_finding(config: Config, node: HintSources | None) -> Finding:
         "cpus-not-aligned",
         summary,
         f"{seen}; {missing}",
-        f"followCPUs with the API server puts devices where the CPUs will be; or {aligning_remedy(node)}",
+        f"set followCPUs: true, and keep cluster.enabled on; or {aligning_remedy(node)}",
     )
 
 
@@ -61,13 +61,12 @@ def _uneven(config: Config, node: HintSources | None) -> Iterator[Finding]:
     counted = config.weights.of(CPU) > 0
     if not (follows or counted):
         return
-    weight = f"CPUs count in the scores (weight {config.weights.of(CPU)})"
-    causes = ["devices follow the CPUs"] * follows + [weight] * counted
+    causes = ["they follow"] * follows + ["their scores count"] * counted
     settings = ["followCPUs: false"] * follows + ["weights: {cpu: 0}"] * counted
     yield Finding.warning(
         "spread-reduced",
-        "least-allocated spreads devices less than it could: the kubelet takes exclusive CPUs from the "
-        f"lowest NUMA nodes first, and {' and '.join(causes)}",
+        f"devices are spread unevenly, because {' and '.join(causes)} the exclusive CPUs, which the kubelet "
+        "takes from the lowest NUMA node first",
         "cpuManagerPolicy static under topologyManagerPolicy none",
         f"if far CPUs are acceptable, set {' and '.join(settings)}; see docs/strategies.md. For both an even "
         f"spread and near CPUs, {aligning_remedy(node)}",

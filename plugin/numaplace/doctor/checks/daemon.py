@@ -151,12 +151,12 @@ def _metric_findings(seen: DaemonFact) -> Iterator[Finding]:
         shown = (f"{one.labels['resource']} {one.labels['reason']}: {one.value:.0f}" for one in fallbacks)
         yield Finding.warning(
             "fallbacks-used",
-            "some pods got valid devices that may not follow the strategy",
+            "some pods got valid devices that may not follow the goal",
             f"numaplace_fallbacks_total since the daemon's start: {', '.join(shown)}",
             "the reasons stale and snapshot mean that PodResources was slow or unavailable. The reason "
             "deadline means that the decision took too long. To allow more time for both, raise deadline in "
             "the configuration. The reasons error and invalid-answer are bugs: please report them. This "
-            "warning stays until the daemon restarts. See docs/metrics.md",
+            "warning stays until the daemon restarts. See docs/troubleshooting.md#decisions-fall-back",
         )
     throttled = sum(
         one.value

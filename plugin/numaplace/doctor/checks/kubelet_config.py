@@ -131,7 +131,7 @@ def _valid_policy(policy: str, scope: str, detail: str) -> Finding:
     if policy == PolicyName.NONE:
         return Finding.ok(
             "topology-manager-policy-none",
-            "Topology Manager policy none: numaplace chooses the NUMA nodes by its strategy; CPUs and "
+            "Topology Manager policy none: numaplace chooses the NUMA nodes by its goal; CPUs and "
             "memory are placed by the kubelet and the kernel",
             detail,
         )
@@ -196,7 +196,7 @@ def _not_started(refusal: StartFailure, *, runs: bool) -> Finding:
         return Finding.warning(
             "setting-invalid",
             f"the running kubelet has another configuration, or will not start again: {why}",
-            f"{refusal.source} rejects it, and the kubelet listens",
+            f"a kubelet would reject this file ({refusal.source}), but this one is running",
             f"name the file that it runs with (--kubelet-config); if this is that file: {advice}",
             sets_kubelet=True,
         )

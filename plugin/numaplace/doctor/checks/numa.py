@@ -96,7 +96,7 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
             )
         yield Finding.warning(
             "devices-without-numa-node",
-            f"{resource}: {len(ids)} of {len(devices)} devices have no NUMA node: they follow no strategy",
+            f"{resource}: {len(ids)} of {len(devices)} devices have no NUMA node: they follow no goal",
             f"{detail}: {listed(ids)}",
             advice,
         )
@@ -132,7 +132,7 @@ def _unpublished(facts: Facts) -> Iterator[Finding]:
             )
         yield Finding.warning(
             "devices-without-numa-node",
-            f"{name}: its plugin publishes no NUMA nodes: the devices follow no strategy, and no CPUs follow "
+            f"{name}: its plugin publishes no NUMA nodes: the devices follow no goal, and no CPUs follow "
             "them",
             "the device ids can be mapped to NUMA nodes of this host"
             if rule
@@ -174,7 +174,7 @@ def _spread(facts: Facts, resource: ResourceName, devices: tuple[Device, ...]) -
     if len(bearing) == 1:
         return Finding.warning(
             "devices-on-one-numa-node",
-            f"{resource}: all devices are on NUMA node {bearing[0]}: a strategy has nothing to choose",
+            f"{resource}: all devices are on NUMA node {bearing[0]}: a goal has nothing to choose",
             shown,
             "if more cards are in the machine, see the selectors and the findings of the devices check; "
             "create VFs on the PFs of the other NUMA nodes",

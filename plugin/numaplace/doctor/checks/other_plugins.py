@@ -95,8 +95,8 @@ def _by_devices(facts: Facts, resource: ResourceName, *, serving: bool) -> Itera
     if known and not serving and facts.directory.sockets:
         yield Finding.problem(
             "resource-conflict",
-            f"{resource}: another plugin serves it: the kubelet has healthy devices, and no numaplace "
-            "listens",
+            f"{resource}: another plugin serves it: the kubelet has healthy devices, although numaplace "
+            "does not serve it",
             listed(sorted(known)),
             _advice(facts, resource),
         )

@@ -33,8 +33,8 @@ def slow_admissions(facts: Facts) -> Iterator[Finding]:
             "topology-manager-limit-exceeded",
             f"under policy {facts.policy}, one pod can stall the kubelet for "
             f"{_duration(max([simplest, *seconds.values()]))}, and no other pod starts meanwhile",
-            f"it tries every combination of the resources' sets of {node.numa_nodes} NUMA nodes; estimated "
-            f"for {listed(slow) if slow else 'a Guaranteed pod with whole CPUs'} on the empty node",
+            f"the kubelet compares every combination of the {node.numa_nodes} NUMA nodes for each resource; "
+            f"estimated for {listed(slow) if slow else 'a Guaranteed pod with whole CPUs'} on the empty node",
             "if each pod fits one NUMA node, drain the node and set topologyManagerPolicy: single-numa-node "
             f"({KUBELET_STEPS}). Otherwise set topologyManagerPolicy: none; NRI can then place the CPUs "
             f"({SLOW_ADMISSIONS})",

@@ -110,7 +110,7 @@ def _blocked(facts: Facts) -> Finding | None:
         return None
     return Finding.problem(
         "settings-missing",
-        f"the strategy cannot choose the NUMA node under policy {policy}",
+        f"pods cannot follow the goal under policy {policy}",
         "; ".join(filter(None, causes)),
         advice(config, policy, file=file),
     )
@@ -119,7 +119,7 @@ def _blocked(facts: Facts) -> Finding | None:
 def _off(facts: Facts) -> Finding | None:
     settings = facts.kubelet.settings
     if facts.config.strategies <= {Strategy.NONE}:
-        return Finding.ok("no-strategy", "steering has nothing to do: no strategy is set")
+        return Finding.ok("no-strategy", "steering has nothing to do: no goal is set")
     if len(facts.topology.nodes) < 2:
         return Finding.ok("one-numa-node", "steering has nothing to do: there is one NUMA node")
     gated = facts.config.gate.service_account and facts.policy != PolicyName.NONE
@@ -152,7 +152,7 @@ def _no_resource(config: Config, policy: str) -> Finding:
         remedy = "turn on gate.enabled and gate.marker"
     return Finding.problem(
         "no-resource",
-        f"the strategy {config.strategy} places nothing on this node",
+        "the goal places nothing on this node",
         detail,
         f"{remedy}, as the chart's goals pack and spread do",
     )
@@ -203,9 +203,9 @@ def _not_predicted(numa_nodes: int) -> str:
     """Return the advice for a kubelet whose policy is known, but whose decisions cannot be predicted."""
     harmless = "to leave the choice of NUMA nodes to the kubelet, set strategy: none for this node"
     if numa_nodes > MAX_STEERED_NUMA_NODES:
-        return f"{harmless}. To apply the strategy, {POLICY_NONE}"
+        return f"{harmless}. To apply the goal, {POLICY_NONE}"
     return (
-        f"{harmless}. To apply the strategy, drain the node, correct the named setting if necessary, and "
+        f"{harmless}. To apply the goal, drain the node, correct the named setting if necessary, and "
         f"restart the kubelet ({KUBELET_STEPS})"
     )
 

@@ -28,7 +28,7 @@ def obstacle(config: Config, policy: str) -> str:
     if policy == PolicyName.RESTRICTED:
         return untrusted
     if Strategy.LEAST_ALLOCATED not in config.strategies:
-        return f"{untrusted}, and most-allocated needs all requests to be known"
+        return f"{untrusted}, and the goal pack needs all requests to be known"
     if not steering.requests and config.cluster.enabled is ClusterMode.OFF:
         return f"{untrusted}, and requests are learned only from the API server"
     return ""
@@ -62,5 +62,6 @@ def advice(config: Config, policy: str, *, file: str = "") -> str:
     if not sections:
         return ""
     if not gated and keys not in ([], ["mode: auto"]):
-        notes.append("the chart value gate.enabled replaces requests, trustRequests and mode: always")
-    return f"set {' and '.join(sections)} ({'; '.join([*notes, 'see docs/steering.md'])})"
+        notes.append("or set the chart's gate.enabled: true, which needs none of these steering keys")
+    page = "docs/steering.md" if gated else "docs/older-clusters.md#steer-without-the-gate"
+    return f"set {' and '.join(sections)} ({'; '.join([*notes, f'see {page}'])})"

@@ -69,7 +69,7 @@ class Setting:
         """
         if self.by_chance:
             return "without numaplace"
-        goal = next((goal for goal, strategy in GOALS.items() if strategy is self.strategy), "no strategy")
+        goal = self.strategy.goal
         way = "no steering" if self.unsteered else _WAYS.get(self.enforcement)
         return f"{way}, {goal}" if way else goal
 

@@ -80,7 +80,7 @@ def test_where_and_why_and_what_it_would_have_been() -> None:
     (note,) = told(use((VF, answered(answers, Strategy.LEAST_ALLOCATED))), answers)
     assert (note.reason, note.warning, note.container) == ("NUMAPlaced", False, "main")
     assert note.message == (
-        "Container main: 1 intel.com/vf (vf-4) on NUMA 1. intel.com/vf: least-allocated: NUMA 1 scores 1, "
+        "Container main: 1 intel.com/vf (vf-4) on NUMA 1. intel.com/vf: spread: NUMA 1 scores 1, "
         "NUMA 0 25; without scores it would be NUMA 0"
     )
 

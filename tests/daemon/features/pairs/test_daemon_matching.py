@@ -60,7 +60,11 @@ async def server(root, numa_nodes):
     ("numa_nodes", "reason"),
     [
         (["G N", "(GN)"], "NUMA 1"),
-        (["(GN) (GN)", "(GN) (GN)"], "lowest id: NUMA 0, all candidates score 1 (strategy least-allocated)"),
+        (
+            ["(GN) (GN)", "(GN) (GN)"],
+            "the NUMA nodes with room were equally full, so it got the first: NUMA 0 "
+            "(strategy least-allocated)",
+        ),
     ],
 )
 async def test_the_event_has_one_sentence_for_gpus_and_nics(root, api, numa_nodes, reason, order):

@@ -64,7 +64,7 @@ async def test_only_the_pod_that_the_gate_has_not_announced_is_told(root, api, i
         assert homes(await site.kubelet.admit(missed)) == [0, 0]
         await served.listed(2)
         await store(api, served, missed)
-        assert "the gate did not announce it" in await only_event(api, served, "missed")
+        assert "webhook did not see the pod" in await only_event(api, served, "missed")
 
 
 async def test_a_pod_that_ran_before_the_daemons_start_is_not_told(root, api):

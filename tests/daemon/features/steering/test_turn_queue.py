@@ -591,9 +591,9 @@ async def test_a_pod_that_misses_the_strategy_for_lack_of_the_marker_is_told(roo
             await ended(served, "admitted", number)
         await until(lambda: events(api, "NUMANotSteered"))
         assert events(api, "NUMANotSteered") == {
-            "missed": "The pod does not follow the strategy, which prefers NUMA 1. "
+            "missed": "The pod does not follow the goal, which prefers NUMA 1. "
             "To accept that, label it numaplace.io/inject-marker=false. "
-            f"Otherwise add {MARKER}: 1 to the limits of its containers. {MARKER_PRICE}"
+            f"Otherwise add {MARKER}: 1 to the limits of its containers. {MARKER_PRICE} [nothing-steerable]"
         }
         assert (await gate_use(served))["unmarked"] == ["default/by-chance", "default/missed"]
 

@@ -14,12 +14,11 @@ from typing import Any
 
 from numaplace.api.state import State
 from numaplace.cli.fleet.assess.replay import Assessed
-from numaplace.core.model.names import GOALS, Strategy
+from numaplace.core.model.names import Strategy
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting
 
-GOAL_OF = {strategy: goal for goal, strategy in GOALS.items()}
 MUTATING_POLICIES_FROM_MINOR = 36
 """The first minor version of Kubernetes in which the chart uses a MutatingAdmissionPolicy.
 
@@ -39,7 +38,7 @@ def may_need_gate(state: State | None) -> bool:
 
 def chart_values(assessed: Assessed, setting: Setting) -> dict[str, Any]:
     group, redirection = assessed.group, assessed.redirection
-    values: dict[str, Any] = {"goal": GOAL_OF[setting.strategy]}
+    values: dict[str, Any] = {"goal": setting.strategy.goal}
     if setting.enforcement is Enforcement.NRI:
         values["config"] = {"nri": {"mode": "exclusive"}}
     if group.ignores_sockets:

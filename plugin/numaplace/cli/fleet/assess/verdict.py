@@ -15,10 +15,7 @@ from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.cli.fleet.assess.gains import SPLIT_ALONE, active_gain_lines, gain_lines
 from numaplace.cli.fleet.assess.groups import Group
 from numaplace.cli.fleet.assess.replay import Assessed
-from numaplace.cli.fleet.assess.values import (
-    GOAL_OF,
-    chart_values,
-)
+from numaplace.cli.fleet.assess.values import chart_values
 from numaplace.cli.output.table import BOLD, filled, paint
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import MARKER
@@ -184,7 +181,7 @@ def _limits(group: Group) -> Iterator[str]:
 def setting_title(setting: Setting) -> str:
     if setting.by_chance:
         return setting.title
-    goal = GOAL_OF.get(setting.strategy, "no goal")
+    goal = setting.strategy.goal
     return f"{goal} with NRI" if setting.enforcement is Enforcement.NRI else goal
 
 

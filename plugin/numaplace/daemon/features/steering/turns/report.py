@@ -35,10 +35,12 @@ from numaplace.util.recent import Recent
 
 STEERED = "NUMASteered"
 NOT_STEERED = "NUMANotSteered"
-MAY_NOT_FOLLOW = "The pod may not follow the strategy: "
-_WITHOUT_TURN = {
-    Reason.UNANNOUNCED: "the gate did not announce it to the node's daemon; run kubectl numaplace doctor",
-    Reason.OUT_OF_TIME: "it reached the kubelet too long after the gate had announced it",
+MAY_NOT_FOLLOW = "The pod may not follow the goal: "
+WITHOUT_MARKER = "The pod does not follow the goal, which prefers "
+WITHOUT_TURN = {
+    Reason.UNANNOUNCED: "numaplace's webhook did not see the pod in time, or could not reach this node; run "
+    "kubectl numaplace doctor",
+    Reason.OUT_OF_TIME: "it reached the kubelet too long after numaplace's webhook had seen it",
 }
 REMINDER_BURST = 10
 REMINDER_SECONDS = 30.0
@@ -157,7 +159,7 @@ class TurnReport:
             refusal.reason is Reason.NOTHING_STEERABLE and refusal.mask and self._lacks_marker(pod, snapshot)
         ):
             text = (
-                f"The pod does not follow the strategy, which prefers {numa_text(refusal.mask)}. "
+                f"{WITHOUT_MARKER}{numa_text(refusal.mask)}. "
                 f"To accept that, label it {OPT_OUT}. Otherwise add {MARKER}: 1 to the limits of its "
                 f"containers. {MARKER_PRICE}"
             )
@@ -168,11 +170,12 @@ class TurnReport:
     def without_turn(self, pod: Pod, refusal: Refusal) -> None:
         """Report a pod that ``MissedTurns`` has found."""
         if refusal.reason not in NOTHING_TO_DO:
-            why = _WITHOUT_TURN.get(refusal.reason) or with_remedy(refusal)
+            why = WITHOUT_TURN.get(refusal.reason) or with_remedy(refusal)
             self._not_steered(pod, refusal, MAY_NOT_FOLLOW + why)
 
     def _not_steered(self, pod: Pod, refusal: Refusal, text: str) -> None:
         if not self._reminders.take(pod.namespace, self._context.clock()):
+            text = f"{text} [{refusal.reason}]"
             self._send(Note(pod.namespace, pod.name, pod.uid, "", NOT_STEERED, text, refusal.reason))
 
 
