@@ -43,6 +43,7 @@ Its `namespace.yaml`:
 
 The vendors' device plugins stay as they are.
 Helm prints the remaining steps for your values after the installation.
+They use `kubectl numaplace`, a plugin that you install separately (docs/cli.md#kubectl-numaplace).
 
 Requires Kubernetes {kubernetes}. The manual is in the source repository's `docs` directory.
 

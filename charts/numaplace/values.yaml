@@ -1,4 +1,5 @@
-# numaplace: values of the chart. Installation: docs/install.md. Invalid values fail the rendering.
+# numaplace: values of the chart. Invalid values fail the rendering.
+# README.md has the installation, and docs/install.md adapts it to your cluster.
 
 # observe, pack or spread. pack keeps whole NUMA nodes free for large pods, spread balances their load, and observe
 # turns nothing on; other values, such as relay.vendors, still apply. pack and spread fill in config.strategy,
@@ -75,7 +76,7 @@ numaFiles: {}
 nodeLabel: auto
 
 # The binding gate: an admission webhook that announces each pod to its node's daemon before the pod is bound. With it,
-# pods of any size follow the strategy under an aligning Topology Manager policy (docs/gate.md). If it fails, pods are
+# pods of any size follow the goal under an aligning Topology Manager policy (docs/gate.md). If it fails, pods are
 # bound without it.
 gate:
   # If unset, true with goal pack or spread, from Kubernetes 1.30.
@@ -191,7 +192,8 @@ extraArgs: []
 # Additional environment variables of the daemon's container.
 extraEnv: []
 
-# Protects the daemon from eviction. Without a daemon, a node's new pods do not follow the goal.
+# Protects the daemon from eviction. Without a daemon, a node's new pods do not follow the goal, and those with the
+# marker do not start.
 priorityClassName: system-node-critical
 # Labels that every node with a daemon must have, besides nodeLabel.
 nodeSelector:

@@ -189,8 +189,9 @@ def test_sections_that_messages_and_values_name_exist() -> None:
         "tests/cases/released/*/values.yaml",
     )
     texts = [text for pattern in patterns for file in ROOT.glob(pattern) for text in texts_of(file)]
-    in_the_values_of_0_2_0 = 'docs/relay.md, "Turn it on'
-    assert [name for text in texts for name in missing_sections(text)] == [in_the_values_of_0_2_0]
+    in_the_values_of_0_2_0_and_0_3_0 = ["docs/benchmarks.md", 'docs/relay.md, "Turn it on']
+    missing = sorted(name for text in texts for name in missing_sections(text))
+    assert missing == in_the_values_of_0_2_0_and_0_3_0
 
 
 @pytest.mark.parametrize(

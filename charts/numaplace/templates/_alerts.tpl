@@ -50,7 +50,7 @@ scraped, and an alert should not end and begin anew because a pod has another na
   labels: {severity: warning}
   annotations:
     summary: numaplace on {{ "{{ $labels.node }}" }} places {{ "{{ $labels.resource }}" }} with incomplete state ({{ "{{ $labels.reason }}" }})
-    description: Pods run, but their devices may not follow the strategy. The log has an entry for each such decision.
+    description: Pods run, but their devices may not follow the goal. The log has an entry for each such decision.
 - alert: NumaplaceBug
   expr: sum by (node, resource, reason) (increase(numaplace_fallbacks_total{reason=~"error|invalid-answer"}[15m])) > 0
   labels: {severity: warning}
