@@ -1,58 +1,23 @@
-"""Mode exclusive on a runtime that loses a starting container's updates, and takes no unsolicited ones."""
+"""Mode exclusive on a runtime that loses a starting container's updates, without a second connection."""
 
 from __future__ import annotations
 
 import random
 from contextlib import AsyncExitStack
-from dataclasses import replace
 
 import pytest
-from daemon_site import MACHINE, VF, build_site, pod, until
-from doubles.runtime import FakeRuntime
+from daemon_site import pod, until
 from doubles.runtime_connection import Behaviour
 from effort import part
-from nri_site import Node, page
-from numaplace.adapters.host.host import parse_cpulist
-from numaplace.adapters.nri.values import Container, Resources, Runtime
-from numaplace.demo.emulator import ContainerSpec
-
-ALL = frozenset(range(16))
-GIB = 1 << 30
-OLDER = Behaviour(Runtime("containerd", "v2.1.9"), request_timeout_seconds=30.0, own_calls=False)
+from nri_site import page
+from numaplace.adapters.nri.values import Container
+from older_runtime import ALL, admit, begin_start, cpus, older_node, size
 
 
 @pytest.fixture
 async def node(root):
-    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
-    site.resources, site.pods_api = (VF,), True
-    runtime = FakeRuntime(root / "nri.sock", OLDER)
-    async with site.kubelet, runtime.running():
-        yield Node(site, runtime)
-
-
-def size(cores):
-    if not cores:
-        return Resources(cpu_shares=2)
-    return Resources(int(cores * 1024), int(cores * 100_000), 100_000, GIB)
-
-
-async def admit(node, name, cores=0, *, vfs=0, init=0):
-    first = (ContainerSpec("init", {}, cpus=init, memory_bytes=GIB),) if init else ()
-    main = ContainerSpec("main", {VF: vfs} if vfs else {}, cpus=cores, memory_bytes=GIB if cores else 0)
-    spec = pod(name, containers=(main,), init_containers=first)
-    return node.sandbox(spec, await node.site.kubelet.admit(spec))
-
-
-async def begin_start(node, stack, sandbox, cores=0):
-    """Create the pod's container, which then is starting until the stack is closed."""
-    container = Container(f"{sandbox.name}-starting", sandbox.id, "main", resources=size(cores))
-    made = await node.runtime.create_container(container)
-    await stack.enter_async_context(node.runtime.starting(made.id))
-    return made
-
-
-def cpus(node, container):
-    return parse_cpulist(node.now(container).cpus) or ALL
+    async with older_node(root) as found:
+        yield found
 
 
 @pytest.mark.parametrize("seed", range(part(12)))
@@ -98,6 +63,19 @@ async def test_a_container_that_starts_beside_a_crashed_one_avoids_its_cpus(node
         await node.runtime.stop_container((await node.start(router, "main", size(3))).id)
         shared = await begin_start(node, starts, await admit(node, "logger"))
         again = await node.start(router, "main", size(3))
+    assert cpus(node, shared) == ALL - cpus(node, again) != ALL
+
+
+async def test_a_container_keeps_avoiding_exclusive_cpus_until_it_has_started(node):
+    """It would get the crashed container's CPUs in its spec, and miss their removal during its start."""
+    async with node.serving("exclusive"):
+        router, logger = await admit(node, "router", 3), await admit(node, "logger")
+        shared = await node.runtime.create_container(
+            Container("shared", logger.id, "main", resources=size(0))
+        )
+        await node.runtime.stop_container((await node.start(router, "main", size(3))).id)
+        async with node.runtime.starting(shared.id):
+            again = await node.start(router, "main", size(3))
     assert cpus(node, shared) == ALL - cpus(node, again) != ALL
 
 
