@@ -23,7 +23,11 @@ from .runtime_messages import container_message, pod_message, resources_message
 
 
 class FakeRuntime:
-    """``pods`` and ``containers`` are the current ones by id. ``dropped`` has each disconnect's reason."""
+    """``pods`` and ``containers`` are the current ones by id. ``dropped`` has each disconnect's reason.
+
+    ``registered`` has the name of each plugin that has connected. All are synchronized, but only the last one
+    that subscribes to CreateContainer gets events. That one is ``plugin``.
+    """
 
     def __init__(self, socket: Path, behaviour: Behaviour | None = None) -> None:
         self.socket = socket
@@ -31,6 +35,7 @@ class FakeRuntime:
         self.pods: dict[str, Pod] = {}
         self.containers: dict[str, Container] = {}
         self.dropped: list[str] = []
+        self.registered: list[str] = []
         self.plugin: Identity | None = None
         self._connection: PluginConnection | None = None
         self._starting: set[str] = set()
@@ -165,10 +170,12 @@ class FakeRuntime:
             async with self._accepting:
                 connection = PluginConnection(reader, writer, self.behaviour, on_update=self._update)
                 identity = await connection.introduced()
+                self.registered.append(identity.name)
                 async with self._not_stopping, self._events:
                     self._apply(await self._synchronize(connection))
-                    self.plugin, self._connection = identity, connection
-                    self._changed.set()
+                    if connection.events >> Event.CREATE_CONTAINER - 1 & 1:
+                        self.plugin, self._connection = identity, connection
+                        self._changed.set()
             await connection.ended
         except PeerError as error:
             self.dropped.append(str(error))

@@ -51,6 +51,8 @@ class PluginConnection:
     ) -> None:
         loop = asyncio.get_running_loop()
         self.ended: asyncio.Future[None] = loop.create_future()
+        self.events = 0
+        """The mask of the events to which the plugin has subscribed."""
         self._behaviour = behaviour
         self._on_update = on_update
         self._registered: asyncio.Future[Identity] = loop.create_future()
@@ -81,7 +83,8 @@ class PluginConnection:
         request = pb.ConfigureRequest(
             runtime_name=runtime.name, runtime_version=runtime.version, NRI_version=runtime.nri_version
         )
-        await self.call("Configure", request.SerializeToString())
+        response = await self.call("Configure", request.SerializeToString())
+        self.events = pb.ConfigureResponse.FromString(response).events or -1
         self._configured.set()
         return identity
 

@@ -80,6 +80,9 @@ class NotingObserver:
     def connected(self, runtime: Runtime) -> None:
         self.runtimes.append(runtime)
 
+    def connecting_again(self, containers: int) -> None:
+        pass
+
     def disconnected(self, reason: str) -> None:
         self.reasons.append(reason)
 

@@ -260,7 +260,7 @@ async def test_a_cancellation_that_comes_with_the_loss_of_the_connection_ends_it
         task.cancel()
         raise PeerError("the connection is lost", code="UNAVAILABLE")
 
-    monkeypatch.setattr("numaplace.adapters.nri.connection.read_frames", lost)
+    monkeypatch.setattr("numaplace.adapters.nri.registration.read_frames", lost)
     server = await asyncio.start_unix_server(lambda _, writer: writer.close(), root / "nri.sock")
     pauses = Backoff(first_seconds=0.01, longest_seconds=0.05)
     async with server:

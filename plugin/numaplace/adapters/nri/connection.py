@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -12,17 +12,15 @@ from typing import NoReturn, Protocol
 from numaplace.adapters.nri.answers import Answers
 from numaplace.adapters.nri.api import nri_pb2 as pb
 from numaplace.adapters.nri.convert import encode_updates
-from numaplace.adapters.nri.mux import PLUGIN_STREAM, RUNTIME_STREAM, Receiver, Sender, read_frames
 from numaplace.adapters.nri.plugin import Environment, Identity, Observer, Plugin
-from numaplace.adapters.nri.starting import takes_unasked_updates
-from numaplace.adapters.nri.ttrpc import Client, Server
+from numaplace.adapters.nri.registration import RUNTIME_SERVICE, registered
+from numaplace.adapters.nri.second_connection import send_urgent_updates
+from numaplace.adapters.nri.starting import takes_second_connection, takes_unasked_updates
+from numaplace.adapters.nri.ttrpc import Client
 from numaplace.adapters.nri.values import Update
 from numaplace.util.cancelling import being_cancelled
 from numaplace.util.errors import PeerError
 
-RUNTIME_SERVICE = "nri.pkg.api.v1alpha1.Runtime"
-REGISTRATION_TIMEOUT_SECONDS = 30.0
-"""This timeout is long because the runtime registers plugins one at a time, and each may take up to 5 s."""
 SOCKET_POLL_SECONDS = 0.2
 """While waiting to reconnect, check this often for a new socket, which ends the wait early."""
 UPDATE_TIMEOUT_SECONDS = 60.0
@@ -98,42 +96,23 @@ class _Session:
 
     async def run(self, socket: Path, identity: Identity) -> str:
         """Connect and serve, and return why the connection ended. Raises ``OSError`` if connecting fails."""
-        reader, writer = await asyncio.open_unix_connection(socket)
+        streams = await asyncio.open_unix_connection(socket)
         self._observer.connecting()
-        reason = ""
+        answers, reason = self._answers, ""
         try:
-            async with asyncio.TaskGroup() as group:
-                client = Client(Sender(writer, RUNTIME_STREAM))
-                server = Server(Sender(writer, PLUGIN_STREAM), self._answers.answer, spawn=group.create_task)
-                receivers = {PLUGIN_STREAM: server.receive, RUNTIME_STREAM: client.receive}
-                group.create_task(_read(reader, receivers))
-                # Start reading from the socket before registering, because the runtime may send its first
-                # call before it responds to RegisterPlugin.
-                await _register(client, identity)
-                await self._answers.synchronized.wait()
-                group.create_task(self._plugin.reconcile(self._answers.repeated.push))
-                if takes_unasked_updates(self._answers.runtime):
-                    await self._answers.repeated.send_unasked(partial(_update, client))
+            async with registered(streams, identity, answer=answers.answer) as (client, group):
+                await answers.synchronized.wait()
+                group.create_task(self._plugin.reconcile(answers.repeated.push))
+                if takes_unasked_updates(answers.runtime):
+                    await answers.repeated.send_unasked(partial(_update, client))
+                if takes_second_connection(answers.runtime):
+                    await send_urgent_updates(
+                        socket, identity, plugin=self._plugin, answers=answers, observer=self._observer
+                    )
+                await asyncio.Event().wait()
         except* PeerError as errors:
             reason = str(errors.exceptions[0])
-        finally:
-            writer.close()
         return reason
-
-
-async def _read(reader: asyncio.StreamReader, receivers: Mapping[int, Receiver]) -> NoReturn:
-    await read_frames(reader, receivers)
-    raise PeerError("the runtime has closed the connection", code="UNAVAILABLE")
-
-
-async def _register(client: Client, identity: Identity) -> None:
-    request = pb.RegisterPluginRequest(plugin_name=identity.name, plugin_idx=identity.index)
-    await client.call(
-        RUNTIME_SERVICE,
-        "RegisterPlugin",
-        request.SerializeToString(),
-        timeout_seconds=REGISTRATION_TIMEOUT_SECONDS,
-    )
 
 
 async def _update(client: Client, updates: Sequence[Update]) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Protocol
@@ -93,6 +93,14 @@ class Plugin(Protocol):
         """
         del push
 
+    def urgent(self, due: Collection[Update]) -> Collection[Update]:
+        """Return the waiting updates that justify a second connection now (``second_connection``).
+
+        Return none while a container may be stopping, because the connection would then stall the node.
+        """
+        del due
+        return ()
+
 
 class Environment(Protocol):
     """Adds environment variables to new containers. It works independently of ``Plugin.create_container``."""
@@ -119,6 +127,9 @@ class Observer(Protocol):
 
     def connected(self, runtime: Runtime) -> None:
         """Note that the plugin has synchronized with a runtime, and will receive its events from now on."""
+
+    def connecting_again(self, containers: int) -> None:
+        """Note that a second connection is opened for the urgent updates of this many containers."""
 
     def disconnected(self, reason: str) -> None:
         """Note that a connection has ended, or that an attempt to connect has failed."""

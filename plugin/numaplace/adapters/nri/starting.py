@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import NoReturn
 
 from numaplace.adapters.nri.values import Runtime, Update
@@ -25,15 +25,29 @@ In older versions, a plugin's call of UpdateContainers could deadlock the runtim
 
 
 def takes_unasked_updates(runtime: Runtime) -> bool:
-    version = re.match(r"v?(\d{1,9})\.(\d{1,9})\.(\d{1,9})", runtime.nri_version)
-    return version is not None and tuple(map(int, version.groups())) >= _UNSOLICITED_SINCE
+    return _version(runtime.nri_version) >= _UNSOLICITED_SINCE
+
+
+def takes_second_connection(runtime: Runtime) -> bool:
+    """Return whether a plugin can connect safely while containers start and stop (``second_connection``).
+
+    containerd could deadlock before 1.7.26 and 2.0.3, and CRI-O 1.34 has no lock against that. containerd is
+    recognized only by exclusion, because version 2.0 reports the name ``v2``.
+    """
+    version = _version(runtime.version)
+    return runtime.name != "cri-o" and ((1, 7, 26) <= version < (2,) or version >= (2, 0, 3))
+
+
+def _version(text: str) -> tuple[int, ...]:
+    found = re.match(r"v?(\d{1,9})\.(\d{1,9})\.(\d{1,9})", text)
+    return tuple(map(int, found.groups())) if found else ()
 
 
 class RepeatedUpdates:
     """The updates that must be repeated, or have yet to be sent, on one connection.
 
     An update is *due* when it is ready to be sent. Due updates are added to the next response to the runtime,
-    unless ``send_unasked`` sends them first in an UpdateContainers call.
+    unless ``send_unasked`` sends them first in an UpdateContainers call, or a second connection does.
     """
 
     def __init__(self) -> None:
@@ -45,6 +59,10 @@ class RepeatedUpdates:
         self.between_calls = asyncio.Event()
         """Cleared while the runtime waits for a response, because that response can carry the due updates."""
         self.between_calls.set()
+
+    @property
+    def due(self) -> Collection[Update]:
+        return self._due.values()
 
     def starting(self, container: str) -> None:
         self._maybe_lost[container] = None
@@ -75,10 +93,9 @@ class RepeatedUpdates:
             return updates
         found, self._due = self._due, {}
         for one in updates:
-            id_ = one.container_id
-            found[id_] = _merged(found.get(id_), one)
-            if id_ in self._maybe_lost:
-                self._maybe_lost[id_] = _merged(self._maybe_lost[id_], one)
+            found[one.container_id] = _merged(found.get(one.container_id), one)
+        for id_ in self._maybe_lost.keys() & found.keys():
+            self._maybe_lost[id_] = _merged(self._maybe_lost[id_], found[id_])
         return tuple(found.values())
 
     async def send_unasked(self, send: Callable[[Sequence[Update]], Awaitable[None]]) -> NoReturn:
@@ -108,4 +125,5 @@ def _merged(older: Update | None, newer: Update) -> Update:
         newer.cpus or older.cpus,
         newer.mems or older.mems,
         newer.cpu_quota or older.cpu_quota,
+        older.former_cpus if older.cpus else newer.former_cpus,
     )

@@ -109,6 +109,9 @@ class Adjustment:
 class Update(Struct, frozen=True, gc=False):
     """A change to an existing container. It is not an error if the container has stopped meanwhile.
 
+    ``former_cpus`` is not sent. It is the cpuset that the container keeps until ``cpus`` is applied, and is
+    empty for all CPUs.
+
     This is not a dataclass, because a dataclass is several times slower to create, and a response can have
     hundreds of updates.
     """
@@ -117,6 +120,7 @@ class Update(Struct, frozen=True, gc=False):
     cpus: str = ""
     mems: str = ""
     cpu_quota: int = 0
+    former_cpus: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,6 +59,7 @@ def plugin(sysfs: Path, log: EventLog | None = None) -> ExclusiveCpus:
         node=node,
         devices=DeviceNodes(node, NoLists(), Checkpoint(Path("none")), ours=lambda: ()),
         pods=SimpleNamespace(specs=NO_SPECS, has_source=False),
+        may_be_stopping=lambda: True,
         others_pin=lambda: "",
         report=NriReport(
             log or RecordedLog(), Metrics(version="t", clock=lambda: 0.0).nri, clock=lambda: 0.0

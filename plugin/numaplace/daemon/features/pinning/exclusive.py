@@ -11,7 +11,7 @@ updates that make the containers' cpusets match the ledger (see the module ``run
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -37,9 +37,11 @@ from numaplace.daemon.features.pinning.applied import other_cpus
 from numaplace.daemon.features.pinning.bursts import held_bits, reserving_for_pending, stop_avoiding
 from numaplace.daemon.features.pinning.crio import as_they_run, is_partitioned, since_creation
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
+from numaplace.daemon.features.pinning.harm import harmful_to_delay
 from numaplace.daemon.features.pinning.holdings import BY_CPU, PLAN_SECONDS, Holdings
 from numaplace.daemon.features.pinning.report import CpuUse, NriReport, PinnedContainer
 from numaplace.daemon.features.pinning.running import UNKNOWN, Running, RunningContainers
+from numaplace.daemon.features.pinning.slow_stops import has_vanished_pod
 from numaplace.daemon.features.pinning.specs import (
     after_update,
     annotated,
@@ -55,6 +57,7 @@ from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.pod_specs import PodSpecs
 from numaplace.util.deadline import Deadline
 from numaplace.util.slices import in_slices
+from numaplace.util.waiting import until_set
 
 WAIT_SECONDS = 0.6
 """The total time for which one response may wait for the kubelet and the API server."""
@@ -81,6 +84,7 @@ class ExclusiveCpus(Plugin):
 
     ``sysfs`` is the path of the host's sysfs. While ``others_pin`` returns a reason, the kubelet manages
     cpusets and this plugin changes nothing. ``required`` is the setting ``nri.requireExclusiveCPUs``.
+    ``may_be_stopping`` returns false only if the API server is known to have no terminating pod.
 
     A holding is *foreign* if another component has set the container's cpuset. A pod is *idle* if it has a
     holding but no running container.
@@ -95,6 +99,7 @@ class ExclusiveCpus(Plugin):
         devices: DeviceNodes,
         pods: PodSpecs,
         others_pin: Callable[[], str],
+        may_be_stopping: Callable[[], bool],
         report: NriReport,
         clock: Callable[[], float],
         required: bool = False,
@@ -105,6 +110,7 @@ class ExclusiveCpus(Plugin):
         self._devices = devices
         self._pods = pods
         self._others_pin = others_pin
+        self._may_be_stopping = may_be_stopping
         self._report = report
         self._clock = clock
         self._required = required
@@ -200,8 +206,7 @@ class ExclusiveCpus(Plugin):
         for running in self._running.by_id.values():
             # containerd reports the last cpuset that it was sent. If containerd or numaplace exited during
             # that update, the kernel may have a different cpuset. So the cpuset is sent again.
-            if running.cpus or running.id in old:
-                running.cpus = UNKNOWN
+            running.resend = bool(running.cpus) or running.id in old
             if running.id in old and self._allocator.settings.pin_memory:
                 running.mems = UNKNOWN
         return self._updates()
@@ -383,9 +388,7 @@ class ExclusiveCpus(Plugin):
         unverified: set[str] = set()
         verify_at_seconds = 0.0
         while True:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(TICK_SECONDS):
-                    await self._wake.wait()
+            await until_set(self._wake, TICK_SECONDS)
             if not self._wake.is_set() and self._clock() < self._list_often_until_seconds:
                 await self._list_if_any_idle()
             self._wake.clear()
@@ -395,6 +398,15 @@ class ExclusiveCpus(Plugin):
                 unverified, self._running.updated = self._running.updated, set()
             self.holdings.release_ended()
             push(self._updates())
+
+    def urgent(self, due: Collection[Update]) -> Collection[Update]:
+        if not due or self._others_pin() or self._may_be_stopping():
+            return ()
+        if has_vanished_pod(
+            (one.pod for one in self._running.by_id.values() if one.started), self._pods.announced
+        ):
+            return ()
+        return harmful_to_delay(due, self._running, self.ledger, effective=self._effective())
 
     async def change_host(self, allocator: Allocator) -> None:
         """Adapt to changed CPUs or memory of the host. A container that has too few CPUs gets new ones."""
@@ -408,7 +420,7 @@ class ExclusiveCpus(Plugin):
             had = before.holdings.get(running.key)
             if running.frozen or (had is not None and had.foreign):
                 continue
-            running.cpus = UNKNOWN
+            running.resend = True
             if had is not None and (had != self.ledger.holdings[running.key] or running.degraded):
                 lacking.append(running)
         self._sent = None
@@ -587,9 +599,10 @@ class ExclusiveCpus(Plugin):
                 differing = await other_cpus(started, sysfs=self._sysfs, all_cpus=self._running.all_cpus)
             for running in started:
                 holding = self.ledger.holdings.get(running.key) or Holding()
+                running.found_cpus = differing.get(running.id, "")
                 if running.id not in differing or holding.foreign:
                     running.degraded.pop(Degraded.NOT_APPLIED, None)
                 elif running.id in self._running.by_id and running.id not in self._running.updated:
                     clause = f"runs on CPUs {differing[running.id]} instead of {running.cpus}"
                     self.holdings.degrade(running, Degraded.NOT_APPLIED, clause)
-                    running.cpus, self._sent = UNKNOWN, None
+                    running.resend, self._sent = True, None

@@ -23,7 +23,7 @@ from numaplace.core.pinning.shared import Follower, shared_beside
 from numaplace.daemon.features.pinning.specs import annotated, limit_quota
 
 UNKNOWN = "?"
-"""Stands for an unknown cpuset, which is always set again."""
+"""Stands for unknown memory nodes, which are always set again."""
 
 
 @dataclass(slots=True)
@@ -32,6 +32,8 @@ class Running:
 
     - ``cpus``, ``mems`` and ``cpu_quota`` are the values last sent to the runtime, or reported by it. An
       empty cpuset means that none is set.
+    - ``resend`` is true if the kernel may not have ``cpus``, so the next update sets the CPUs in any case.
+    - ``found_cpus`` has the CPUs in its cgroup, if they differed from ``cpus`` when they were last read.
     - ``container`` has the limits that the kubelet has set.
     - ``frozen`` suspends updates for the container.
     - ``degraded`` describes each shortfall in the container's pinning, such as missing exclusive CPUs.
@@ -50,6 +52,8 @@ class Running:
     mems: str
     cpu_quota: int
     container: Container
+    resend: bool = False
+    found_cpus: str = ""
     started: bool = False
     frozen: bool = False
     degraded: dict[Degraded, str] = field(default_factory=dict)
@@ -151,9 +155,9 @@ class RunningContainers:
             has_own_cpus = running.follows or running.avoided_bits or running.key in holdings
             if has_own_cpus or running.mems or running.cpu_quota < 0:
                 special.append(running)
-            elif running.cpus not in is_pool:
-                running.cpus = pool
-                updates.append(Update(running.id, pool))
+            elif running.resend or running.cpus not in is_pool:
+                updates.append(Update(running.id, pool, former_cpus=running.cpus))
+                running.cpus, running.resend = pool, False
         beside = self.beside(ledger) if any(running.follows for running in special) else {}
         for running in special:
             bits = beside.get(running.key, pool_bits)
@@ -168,16 +172,17 @@ class RunningContainers:
         pinning = pinning_of(self.allocator, holding, pool=pool)
         if pinning is None:
             return None
-        cpus = pinning.cpus if pinning.cpus != (running.cpus or self.all_cpus) else ""
+        cpus = pinning.cpus if running.resend or pinning.cpus != (running.cpus or self.all_cpus) else ""
         # To NRI an empty value means "no change", so memory is unbound by naming all NUMA nodes.
         mems = pinning.mems or (running.mems and self.allocator.all_mems)
         mems = mems if mems != running.mems else ""
         quota = _quota(running, holding) if running.cpu_quota < 0 or holding is not None else 0
         if not (cpus or mems or quota):
             return None
-        running.cpu_quota = quota or running.cpu_quota
+        update = Update(running.id, cpus, mems, quota, running.cpus)
+        running.cpu_quota, running.resend = quota or running.cpu_quota, False
         running.cpus, running.mems = cpus or running.cpus, mems or running.mems
-        return Update(running.id, cpus, mems, quota)
+        return update
 
 
 def _may_be_resized(resources: Resources, created_with: Holding | None) -> bool:

@@ -13,10 +13,13 @@ learns the runtime's name only by connecting.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from numaplace.adapters.apiserver.objects import Termination
+from numaplace.adapters.nri.values import Pod
 from numaplace.core.model.names import PodKey
+from numaplace.core.state.attribution import Specs
+from numaplace.daemon.features.pinning.specs import is_static, known_spec
 
 SHORT_GRACE_SECONDS = 30
 """Kubernetes' default grace period. On a busy node, some pod with that period is always terminating."""
@@ -39,3 +42,12 @@ def slow_stops(terminating: Mapping[PodKey, Termination], *, now_seconds: float)
     until_seconds, (namespace, name) = max(slow)
     pods = f"pod {namespace}/{name} " + (f"and {len(slow) - 1} more are" if len(slow) > 1 else "is")
     return f"{pods} terminating, for at most {math.ceil(until_seconds - now_seconds)} more seconds"
+
+
+def has_vanished_pod(running: Iterable[Pod], announced: Specs) -> bool:
+    """Return whether a pod with a running container is not among the API server's active pods.
+
+    A pod that is deleted with ``--force`` vanishes at once, while its containers may be stopping for their
+    whole grace period. A static pod need not have a mirror pod.
+    """
+    return any(known_spec(pod, announced) is None and not is_static(pod) for pod in running)

@@ -1,0 +1,264 @@
+"""A second NRI connection delivers the updates whose delay harms a container, and stalls no node."""
+
+from __future__ import annotations
+
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
+
+import pytest
+from cluster_site import NODE, created, env_of
+from daemon_site import pod, until
+from nri_site import page
+from numaplace.adapters.nri import second_connection
+from numaplace.adapters.nri.values import Runtime
+from numaplace.api.nri import AWAITS_RUNTIME
+from numaplace.daemon.features.pinning import exclusive
+from older_runtime import ALL, OLDER, admit, begin_start, cpus, older_node, size
+from virtual_time import skip
+
+SECOND = "numaplace-updates"
+
+
+class Site:
+    """The node with its API server. ``checks`` counts the daemon's checks for urgent updates."""
+
+    def __init__(self, node, api):
+        self.node, self.runtime, self.api = node, node.runtime, api
+        self.checks = 0
+
+    @property
+    def connections(self):
+        return self.runtime.registered.count(SECOND)
+
+    @asynccontextmanager
+    async def serving(self):
+        async with self.node.serving("exclusive", env=env_of(self.node.site, self.api)) as served:
+            await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)
+            yield served
+
+    async def admit(self, name, cores=0):
+        created(self.api, name, {"cpu": cores, "memory": "1Gi"} if cores else {})
+        return await admit(self.node, name, cores)
+
+    async def run(self, name, cores=0):
+        return await self.node.start(await self.admit(name, cores), "main", size(cores))
+
+    def begin_deletion(self, name):
+        metadata = {"namespace": "default", "name": name, "uid": f"uid-{name}"}
+        metadata |= {"deletionTimestamp": "2100-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
+        spec = {"nodeName": NODE, "containers": [{"name": "main"}]}
+        self.api.put({"metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
+
+    async def remove(self, name):
+        """End a pod that has no running container, so that no response can carry an update."""
+        await self.runtime.stop_pod(f"sandbox-{name}")
+        await self.node.site.kubelet.remove(pod(name))
+        self.api.delete("default", name)
+
+    async def overlap(self, number=0):
+        """Start a container with an exclusive CPU while a shared one is starting. Return both."""
+        async with AsyncExitStack() as starts:
+            shared = await begin_start(self.node, starts, await self.admit(f"logger{number}"))
+            return shared, await self.run(f"router{number}", 1)
+
+    def overlaps(self, containers):
+        first, second = (cpus(self.node, one) for one in containers)
+        return not first.isdisjoint(second)
+
+    async def checked(self):
+        """Wait until the daemon has had several occasions to connect."""
+        enough = self.checks + 6
+        await until(lambda: self.checks >= enough)
+
+
+@pytest.fixture
+async def site(root, api, monkeypatch):
+    def counted(plugin, due):
+        found.checks += 1
+        return urgent(plugin, due)
+
+    urgent = exclusive.ExclusiveCpus.urgent
+    monkeypatch.setattr(exclusive.ExclusiveCpus, "urgent", counted)
+    monkeypatch.setattr(exclusive, "TICK_SECONDS", 0.01)
+    monkeypatch.setattr(second_connection, "QUIET_SECONDS", 0.02)
+    monkeypatch.setattr(second_connection, "LINGER_SECONDS", 0.01)
+    async with older_node(root) as node:
+        found = Site(node, api)
+        yield found
+
+
+@pytest.mark.parametrize("per_message", [1, 1000])
+@pytest.mark.parametrize(("started", "starting"), [(3, 0), (0, 3)])
+async def test_a_container_that_starts_while_the_daemon_connects_gets_its_cpus(
+    site, started, starting, per_message
+):
+    site.runtime.behaviour = replace(OLDER, per_message=per_message)
+    async with AsyncExitStack() as starts, AsyncExitStack() as daemon:
+        made = {started: await site.run("early", started)}
+        made[starting] = await begin_start(site.node, starts, await site.admit("late", starting), starting)
+        served = await daemon.enter_async_context(site.serving())
+        await site.checked()
+        assert not site.connections
+        await starts.aclose()
+        await until(lambda: cpus(site.node, made[0]) == ALL - cpus(site.node, made[3]))
+        assert len(cpus(site.node, made[3])) == 3
+        await site.checked()
+        assert site.runtime.registered == ["numaplace", SECOND]
+        assert served.count("numaplace_nri_answers_total", method="Synchronize", outcome="ok") >= 2
+        assert served.count("numaplace_nri_disconnections_total") == 0
+        assert len(cpus(site.node, await site.run("next", 2))) == 2
+
+
+@pytest.mark.parametrize("has_run", [False, True], ids=["never started", "completed"])
+async def test_a_container_gets_the_cpus_of_a_pod_that_it_has_avoided_once_that_is_gone(site, has_run):
+    async with site.serving():
+        job = await site.admit("job", 13)
+        if has_run:
+            await site.runtime.stop_container((await site.node.start(job, "main", size(13))).id)
+        shared = await site.run("web")
+        await site.checked()
+        assert (len(cpus(site.node, shared)), site.connections) == (3, 0)
+        await site.remove("job")
+        await until(lambda: cpus(site.node, shared) == ALL)
+        assert site.connections == 1
+
+
+async def test_the_cpus_of_a_crashed_container_are_worth_no_connection_until_its_pod_is_gone(site):
+    async with AsyncExitStack() as starts:
+        async with site.serving():
+            router = await site.run("router", 3)
+            shared = await begin_start(site.node, starts, await site.admit("logger"))
+        async with site.serving():
+            await site.runtime.stop_container(router.id)
+            await starts.aclose()
+            await site.checked()
+            assert (len(cpus(site.node, shared)), site.connections) == (13, 0)
+            await site.remove("router")
+            await until(lambda: cpus(site.node, shared) == ALL)
+
+
+@pytest.mark.parametrize("cores", [0, 2])
+async def test_a_cpuset_that_a_new_daemon_only_repeats_is_worth_no_connection(site, cores):
+    async with AsyncExitStack() as starts:
+        async with site.serving():
+            await site.run("router", 3)
+            await begin_start(site.node, starts, await site.admit("late", cores), cores)
+        async with site.serving():
+            await starts.aclose()
+            await site.checked()
+    assert not site.connections
+
+
+@pytest.mark.parametrize("is_forced", [False, True], ids=["deleted", "deleted with --force"])
+async def test_no_connection_is_opened_beside_a_stopping_container(site, is_forced):
+    async with site.serving() as served:
+        database = await site.run("db")
+        await until(lambda: served.knows("db"))
+        if is_forced:
+            site.api.delete("default", "db")
+        else:
+            site.begin_deletion("db")
+        await site.admit("later")
+        await until(lambda: served.knows("later"))
+        both = await site.overlap()
+        await site.checked()
+        assert site.overlaps(both)
+        await site.runtime.stop_container(database.id)
+        assert not site.overlaps(both)
+    assert not site.connections
+
+
+async def test_no_connection_is_opened_while_the_api_server_cannot_report_deletions(site):
+    async with site.serving() as served:
+        async with AsyncExitStack() as starts:
+            shared = await begin_start(site.node, starts, await site.admit("logger"))
+            both = shared, await site.run("router", 1)
+            await until(lambda: served.knows("router"))
+            site.api.verbs["pods"] = []
+            site.api.hang_up()
+            await until(lambda: served.count("numaplace_cluster_watch_connected") == 0)
+        await site.checked()
+    assert site.overlaps(both)
+    assert not site.connections
+
+
+@pytest.mark.parametrize(
+    ("runtime", "is_safe"),
+    [
+        (Runtime("containerd", "1.7.24~ds1"), False),
+        (Runtime("containerd", "1.7.27+bottlerocket"), True),
+        (Runtime("v2", "v2.0.2"), False),
+        (Runtime("v2", "v2.0.4-k3s2"), True),
+        (Runtime("containerd", "v2.3.4", "v0.12.0"), True),
+        (Runtime("containerd", "unknown"), False),
+        (Runtime("cri-o", "1.34.0"), False),
+    ],
+    ids=str,
+)
+async def test_only_runtimes_that_cannot_deadlock_get_a_second_connection(site, runtime, is_safe):
+    site.runtime.behaviour = replace(OLDER, runtime=runtime)
+    async with site.serving() as served:
+        both = await site.overlap()
+        if is_safe:
+            await until(lambda: not site.overlaps(both))
+        else:
+            for _ in range(4):
+                skip(second_connection.QUIET_SECONDS)
+                await page(served)
+            assert (site.checks, site.connections) == (0, 0)
+
+
+async def test_the_rate_of_connections_is_bounded(site):
+    async with site.serving():
+        for number in range(second_connection.BURST):
+            both = await site.overlap(number)
+            await until(lambda both=both: not site.overlaps(both))
+        both = await site.overlap("-last")
+        await site.checked()
+        assert site.overlaps(both)
+        assert site.connections == second_connection.BURST
+        skip(second_connection.SECONDS_PER_CONNECTION)
+        await until(lambda: not site.overlaps(both))
+
+
+async def test_a_wrong_cgroup_gets_a_connection_but_not_endlessly(site, monkeypatch):
+    monkeypatch.setattr(exclusive, "VERIFY_SECONDS", 0.01)
+    cgroup = site.node.site.config().host.sysfs / "fs/cgroup/kubepods/plain"
+    cgroup.mkdir(parents=True)
+    (cgroup / "cpuset.cpus").write_text("0-15\n")
+    plain = await site.run("plain")
+    site.runtime.containers[plain.id] = replace(plain, cgroups_path="/kubepods/plain")
+    async with site.serving() as served:
+        await site.run("router", 2)
+        await until(lambda: site.connections == second_connection.TRIES)
+        await served.shows(1, "numaplace_nri_degraded_containers", reason="not-applied")
+        for _ in range(3):
+            await site.checked()
+    assert site.connections == second_connection.TRIES
+
+
+async def test_a_connection_that_waits_for_an_unseen_stop_is_reported(site, monkeypatch):
+    monkeypatch.setattr(second_connection, "STALLED_SECONDS", 0.01)
+    async with site.serving() as served:
+        async with site.runtime.stopping():
+            both = await site.overlap()
+            await served.shows(0, "numaplace_nri_connected")
+            assert (await page(served))["reason"] == AWAITS_RUNTIME
+        await until(lambda: not site.overlaps(both))
+        await served.shows(1, "numaplace_nri_connected")
+        assert (await page(served))["reason"] == ""
+    assert site.connections == 1
+
+
+async def test_the_daemon_reconnects_if_the_runtime_exits_during_a_second_connection(site, monkeypatch):
+    monkeypatch.setattr(second_connection, "LINGER_SECONDS", 3600)
+    async with AsyncExitStack() as stack:
+        first = await stack.enter_async_context(AsyncExitStack())
+        await first.enter_async_context(site.runtime.running())
+        served = await stack.enter_async_context(site.serving())
+        both = await site.overlap()
+        await until(lambda: not site.overlaps(both))
+        await first.aclose()
+        await served.shows(1, "numaplace_nri_disconnections_total")
+        async with site.runtime.running():
+            await served.shows(1, "numaplace_nri_connected")
