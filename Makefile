@@ -139,7 +139,7 @@ e2e-cluster-guide_34: $(STAMP)
 
 e2e-cluster-containerd_%: $(STAMP)
 	NUMAPLACE_E2E_CONTAINERD=$* NUMAPLACE_E2E_SUITE=containerd_$* e2e/cluster/run.sh --runtimes \
-	test_upgrades.py::test_the_command_of_doctor_ends_an_overlap
+	test_lost_updates.py test_upgrades.py::test_an_overlap_is_ended
 
 # The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
 e2e-kubelets: $(STAMP)

@@ -54,6 +54,7 @@ declare -A needs=(
     [test_kubelet_change.py]="$gated older_kubelet"
     [test_kubelet_steps.py]="$gated older_kubelet"
     [test_kubectl.py]="$site shellcheck"
+    [test_lost_updates.py]="kubelet pause etcd containerd controlplane"
     [test_nri_recipe.py]=$site
     [test_offline.py]="kind helm shellcheck"
     [test_oldest.py]="etcd controlplane helm servers_30 servers_34"

@@ -207,18 +207,19 @@ class StaticTwins:
     def _running(self) -> set[Key]:
         return {key for expected in self.pods.values() for key in expected.running}
 
+    def wrong_containers(self, node: Worker) -> list[str]:
+        """Describe the node's containers that have not reached their expected states."""
+        try:
+            attempts = _attempts(node)
+        except grpc.RpcError as error:
+            return [f"{node.name}: {error}"]
+        started, alive = self._started, {key for key, attempt in attempts.items() if attempt.running}
+        wrong = (alive ^ self._running) | (started - attempts.keys())
+        wrong |= {key for key in started & attempts.keys() if attempts[key].id in self._signalled}
+        return [f"{node.name}: {key}: {attempts.get(key)}" for key in sorted(wrong)]
+
     def _unfinished(self) -> list[str]:
-        found = []
-        started, running = self._started, self._running
-        for node in self.both:
-            try:
-                attempts = _attempts(node)
-            except grpc.RpcError as error:
-                return [f"{node.name}: {error}"]
-            alive = {key for key, attempt in attempts.items() if attempt.running}
-            wrong = (alive ^ running) | (started - attempts.keys())
-            wrong |= {key for key in started & attempts.keys() if attempts[key].id in self._signalled}
-            found += [f"{node.name}: {key}: {attempts.get(key)}" for key in sorted(wrong)]
+        found = [error for node in self.both for error in self.wrong_containers(node)]
         if found:
             return found
         # The kubelet's admission counts the pods that it lists, so a pod's CPUs are free only once it is no

@@ -16,7 +16,7 @@ import random
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from itertools import count
 from pathlib import Path
@@ -297,35 +297,22 @@ def test_containers_that_start_at_once_keep_off_exclusive_cpus(node: Node) -> No
 
 @pytest.mark.skipif(not DEBIANS_VERSION, reason="measures the overlaps that only an older containerd leaves")
 @pytest.mark.timeout(120 + 120 * BURSTS)
-@pytest.mark.parametrize("late", ["pods", "daemon"])
-def test_the_next_container_ends_the_overlaps_of_a_burst(node: Node, late: str) -> None:
-    """Either the pods arrive within a second, or the daemon connects while they start."""
-    if late == "daemon" and DEBIANS_VERSION == "1.7":
-        pytest.skip("a plugin's registration during a burst can deadlock containerd before 1.7.26")
+def test_the_next_container_ends_the_overlaps_of_a_burst(node: Node) -> None:
+    """The pods arrive within a second. Without an API server, the daemon opens no second connection."""
     chance, overlaps = random.Random(SEED), []
-    socket, hidden = node.large.nri_socket, node.large.nri_socket.with_suffix(".hidden")
     for burst in range(BURSTS):
-        if late == "daemon":
-            node.restart_daemon(lambda: socket.rename(hidden))
-            node.daemon.wait_ready(limit_seconds=90)
         with ThreadPoolExecutor(len(BURST)) as pool:
             starts = []
             for number, cpus in enumerate(chance.sample(BURST, len(BURST))):
-                starts.append(pool.submit(node.start, f"{late}{burst}-{number}", cpus))
+                starts.append(pool.submit(node.start, f"late{burst}-{number}", cpus))
                 time.sleep(chance.uniform(0, 2 / len(BURST)))
-            if late == "daemon":
-                wait(starts, return_when=FIRST_COMPLETED)
-                hidden.rename(socket)
             for start in starts:
                 start.result()
-        until(node.connected, "the runtime to be connected", limit_seconds=90)
-        # The runtime applies the updates of the first response before it handles this event.
-        node.cri.end_pod(node.cri.run_pod("empty", f"empty-{late}{burst}", guaranteed=False))
         overlaps.append(node.overlaps())
-        node.start(f"{late}{burst}", 0)
+        node.start(f"late{burst}", 0)
         node.settle("the next container's start")
         node.end_all()
-    print(f"shared containers on exclusive CPUs after each burst, with late {late}: {overlaps}")
+    print(f"shared containers on exclusive CPUs after each burst: {overlaps}")
 
 
 def test_a_container_that_is_starting_keeps_off_the_cpus_of_an_admitted_pod(node: Node) -> None:

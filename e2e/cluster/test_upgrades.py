@@ -1,4 +1,7 @@
-"""``helm upgrade`` under a stream of pods, with the relay, exclusive CPUs and NodeResourceTopology."""
+"""``helm upgrade`` with the manual's values for NRI.
+
+The first tests add the relay and NodeResourceTopology, under a stream of pods. The others add nothing.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +23,11 @@ from cluster.exporter import OBJECTS
 from cluster.helm import Helm
 from cluster.kubelet import POD_RESOURCES, kubelet
 from cluster.large_node import ALL, TOPOLOGY, large_node
+from cluster.manual import Commands
 from cluster.runtime import DEBIANS_VERSION
 from cluster.shell import Bash
 from cluster.testsite import DAEMON_PODS, NAMESPACE, RELEASE, merged
+from docs.stories_page import yaml_block
 from harness import podresources
 from harness.hardware import SOURCES, VF
 from harness.personas import SPREAD, PersonaProcess
@@ -41,26 +46,32 @@ STOP_SECONDS = 80
 MOST_DELAY_SECONDS = 5
 
 
+DEVICES = {
+    "nodeResourceTopologyCRD": {"create": True},
+    "config": {
+        "strategy": "least-allocated",
+        "deadline": "1s",
+        "resources": [{"name": VF, **SOURCES[VF]}, {"name": GPU, "relay": {}}],
+        "cluster": {"nodeResourceTopology": True},
+    },
+}
+
+
 def values_for(large):
+    """Return the manual's values, with this node's image, files and first CPU of each NUMA node."""
+    reserved = ",".join(str(min(numa.cpus)) for numa in TOPOLOGY.nodes)
     # The daemon reads the simulated cgroups, in which the runtime's cpusets are noted.
     sysfs = {"name": "simulated", "hostPath": {"path": str(large.hardware.root / "sys")}}
-    return {
+    own = {
         "image": {"repository": IMAGE_REPOSITORY, "tag": IMAGE_TAG, "pullPolicy": "Never"},
         "nodeLabel": "",
         "nodeSelector": {"kubernetes.io/hostname": "n1"},
-        "nodeResourceTopologyCRD": {"create": True},
         "extraVolumes": [sysfs],
         "extraVolumeMounts": [{"name": "simulated", "mountPath": "/simulated/sys", "readOnly": True}],
         "extraArgs": ["--host-sysfs=/simulated/sys"],
-        "config": {
-            "strategy": "least-allocated",
-            "deadline": "1s",
-            "resources": [{"name": VF, **SOURCES[VF]}, {"name": GPU, "relay": {}}],
-            "nri": {"mode": "exclusive", "sharedMin": 1},
-            "cluster": {"nodeResourceTopology": True},
-            "kubelet": {"configFile": KUBELET_CONFIGURATION},
-        },
+        "config": {"nri": {"reservedCPUs": reserved}, "kubelet": {"configFile": KUBELET_CONFIGURATION}},
     }
+    return merged(yaml_block("nri:"), own)
 
 
 class Site:
@@ -68,13 +79,36 @@ class Site:
 
     def __init__(self, plane, large, helm):
         self.plane, self.api = plane, plane.api
-        self.large, self.helm, self.values = large, helm, values_for(large)
+        self.large, self.helm, self.values = large, helm, None
         self.shell = Bash(large.folder, {"kubectl": built("kubectl")}, helm.env)
         self.cpus, self.streaming, self.counts = {}, set(), Counter()
         self._numa_node = {
             **large.hardware.devices[VF],
             **{one.id: one.nodes[0] for one in NVIDIA.devices(SPREAD)},
         }
+
+    def install(self, values):
+        """Install the chart, or change its values, unless it has them. Wait for the new daemon."""
+        if values == self.values:
+            return
+        old = self.daemons().keys()
+        (self.helm.upgrade if self.values else self.helm.install)(values)
+        self.values = values
+        until(
+            lambda: self.has_only_a_ready_daemon(but=old),
+            "the daemon",
+            limit_seconds=300,
+            detail=self.daemons,
+        )
+
+    def has_only_a_ready_daemon(self, *, but):
+        daemons = self.daemons()
+        return daemons.keys().isdisjoint(but) and [one.get("ready") for one in daemons.values()] == [True]
+
+    def delete_pods(self):
+        for name in self.pods():
+            self.api.delete(f"{PODS}/{name}")
+        until(lambda: not self.pods(), "the pods' deletion", limit_seconds=150)
 
     def create(self, prefix, *, cpus=1, devices=1):
         pod = Pod.of(unique(prefix), {"cpu": cpus, "memory": "32Mi", VF: devices, GPU: devices})
@@ -173,7 +207,7 @@ class Site:
 
 
 @pytest.fixture(scope="module")
-def node():
+def site():
     scratch = built("scratch")
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(
@@ -183,18 +217,33 @@ def node():
         large.runtime.import_image(built("image"))
         large.install_driver(NVIDIA, NVIDIA.devices(SPREAD))
         stack.enter_context(kubelet(large.space, plane=plane, runtime_socket=large.runtime.socket))
-        relay = large.space.outside(Path("/var/lib/numaplace/device-plugins"))
-        relay.mkdir(mode=0o700, parents=True)
-        plugin = PersonaProcess(NVIDIA, relay, large.space.folder)
-        stack.callback(plugin.kill)
         helm = Helm(
             built("helm"), plane.kubeconfig("admin"), scratch / "helm", release=RELEASE, namespace=NAMESPACE
         )
-        site = Site(plane, large, helm)
-        helm.install(site.values)
-        until((relay / "kubelet.sock").exists, "the relay", limit_seconds=300, detail=site.daemons)
+        yield Site(plane, large, helm)
+
+
+@pytest.fixture
+def node(site):
+    """The node with devices."""
+    relay = site.large.space.outside(Path("/var/lib/numaplace/device-plugins"))
+    relay.mkdir(mode=0o700, parents=True, exist_ok=True)
+    site.install(merged(values_for(site.large), DEVICES))
+    until((relay / "kubelet.sock").exists, "the relay", limit_seconds=300, detail=site.daemons)
+    plugin = PersonaProcess(NVIDIA, relay, site.large.space.folder)
+    try:
         plugin.start()
+        site.check()
         yield site
+    finally:
+        plugin.kill()
+
+
+@pytest.fixture
+def plain(site):
+    """The node with only the manual's values: no goal and no resources."""
+    site.install(values_for(site.large))
+    return site
 
 
 @pytest.mark.timeout(600 + 180 * UPGRADES)
@@ -220,17 +269,29 @@ def test_upgrades_reject_no_pod_and_lose_no_cpu(node):
         until(lambda probe=probe: probe not in node.pods(), "the pod's deletion", limit_seconds=150)
         assert node.holdings(residents) == before
         print(f"upgrade {number + 1}: {node.counts[RAN]} pods so far", flush=True)
-    for name in residents:
-        node.api.delete(f"{PODS}/{name}")
-    until(lambda: not node.pods(), "the pods' deletion", limit_seconds=150)
-    whole = node.create("whole", cpus=EXCLUSIVE_CPUS, devices=len(SPREAD))
+    node.delete_pods()
+    node.create("whole", cpus=EXCLUSIVE_CPUS, devices=len(SPREAD))
     node.check()
-    node.api.delete(f"{PODS}/{whole}")
-    until(lambda: not node.pods(), "the pod's deletion", limit_seconds=150)
+    node.delete_pods()
     print()
     for what, count in node.counts.items():
         print(f"{count:5} {what}")
     print(f"    0 pods were rejected; the last pod got all {EXCLUSIVE_CPUS} exclusive CPUs")
+
+
+@pytest.mark.timeout(600)
+def test_a_daemon_that_cannot_start_leaves_the_old_one_serving(node):
+    [old] = node.daemons()
+    node.upgrade(
+        {"extraArgs": ["--deadline=never"]},
+        until_daemons=lambda now: any(one.get("restartCount") for one in now.values()),
+        what="the new daemon to fail",
+    )
+    assert node.daemons()[old]["ready"]
+    node.drain()
+    node.create("after")
+    node.check()
+    node.delete_pods()
 
 
 class PlainPods:
@@ -284,14 +345,14 @@ class PlainPods:
 
 
 @pytest.fixture
-def twin(node):
+def twin(site):
     """A second node, without numaplace."""
     with (
         large_node("containerd", built("scratch"), number=2) as large,
-        kubelet(large.space, plane=node.plane, runtime_socket=large.runtime.socket),
+        kubelet(large.space, plane=site.plane, runtime_socket=large.runtime.socket),
     ):
-        yield PlainPods(node.api, large)
-        until(lambda: not node.pods(), "the pods' deletion", limit_seconds=150)
+        yield PlainPods(site.api, large)
+        until(lambda: not site.pods(), "the pods' deletion", limit_seconds=150)
 
 
 def doctor(node):
@@ -299,21 +360,16 @@ def doctor(node):
     return re.sub(r"\n +(?! |kubectl)", " ", said)
 
 
-def has_only_a_new_ready_daemon(node, old):
-    daemons = node.daemons()
-    return old not in daemons and [one.get("ready") for one in daemons.values()] == [True]
-
-
-def begin_upgrade(node):
+def begin_upgrade(node, values):
     """Change the daemon's pod, and return the name of the old one."""
-    until(lambda: has_only_a_new_ready_daemon(node, None), "a ready daemon", limit_seconds=300)
     [old] = node.daemons()
-    node.helm.upgrade(merged(node.values, {"podAnnotations": {"replaces": old}}))
+    node.helm.upgrade(merged(node.values, {"podAnnotations": {"replaces": old}, **values}))
     return old
 
 
 @pytest.mark.timeout(900)
-def test_an_upgrade_beside_a_slowly_stopping_pod_delays_no_other_pod(node, twin):
+def test_an_upgrade_beside_a_slowly_stopping_pod_delays_no_other_pod(plain, twin):
+    node = plain
     both, rounds = (PlainPods(node.api, node.large), twin), []
 
     def probe_until(condition, what):
@@ -324,16 +380,18 @@ def test_an_upgrade_beside_a_slowly_stopping_pod_delays_no_other_pod(node, twin)
 
         until(probed, what, limit_seconds=300, detail=node.daemons)
 
-    node.check()
     with both[0].terminating() as database, twin.terminating():
         stops_at = time.monotonic() + STOP_SECONDS
-        old = begin_upgrade(node)
+        old = begin_upgrade(node, {})
         probe_until(lambda: all(one.get("started") for one in node.daemons().values()), "the new daemon")
         waits = f"the rollout waits on this node: pod default/{database} is terminating"
         probe_until(lambda: waits in doctor(node), "doctor to name the pod")
+        node.shell(f"kubectl delete pod {database} --now --wait=false")
+        stops_at = max(stops_at, time.monotonic() + STOP_SECONDS / 4)
         probe_until(lambda: time.monotonic() > stops_at, "the end of the stop")
         assert node.daemons()[old]["ready"]
-    probe_until(lambda: has_only_a_new_ready_daemon(node, old), "the end of the rollout")
+        assert waits in doctor(node)
+    probe_until(lambda: node.has_only_a_ready_daemon(but=[old]), "the end of the rollout")
     node.shell(f"kubectl -n {NAMESPACE} rollout status ds/{RELEASE} --timeout=60s")
     delays = []
     for step, what in enumerate(("a new pod runs", "a crashed container is back", "a deleted pod is gone")):
@@ -349,47 +407,42 @@ def test_an_upgrade_beside_a_slowly_stopping_pod_delays_no_other_pod(node, twin)
     DEBIANS_VERSION == "1.7", reason="containerd 1.7.24 does not wait for stopping containers"
 )
 @pytest.mark.timeout(600)
-def test_deleting_the_old_daemon_ends_a_rollout_that_waits(node):
+def test_deleting_the_old_daemon_ends_a_rollout_that_waits(plain):
+    """The rollout has the manual's larger surge."""
+    node = plain
+    [larger_surge] = Commands(node.shell, "docs/upgrade.md", "With NRI", {}).yaml
     with PlainPods(node.api, node.large).terminating() as database:
-        old = begin_upgrade(node)
+        old = begin_upgrade(node, larger_surge)
         until(lambda: "the rollout waits" in doctor(node), "the rollout to wait", limit_seconds=200)
         node.shell(f"kubectl -n {NAMESPACE} delete pod {old} --wait=false")
         reason = f"has not listed its containers yet; pod default/{database} is terminating"
         until(lambda: reason in doctor(node), "the reason", limit_seconds=120, detail=lambda: doctor(node))
-    until(lambda: has_only_a_new_ready_daemon(node, old), "the end of the rollout", limit_seconds=150)
+    until(lambda: node.has_only_a_ready_daemon(but=[old]), "the end of the rollout", limit_seconds=150)
     until(lambda: not node.pods(), "the pod's deletion", limit_seconds=150)
 
 
 @pytest.mark.skipif(not DEBIANS_VERSION, reason="containerd 2.4 gets a lost update again at once")
 @pytest.mark.timeout(600)
-def test_the_command_of_doctor_ends_an_overlap(node):
-    """The exclusive pod arrives only while the shared container is starting."""
+def test_an_overlap_is_ended(plain):
+    """The exclusive pod arrives only while the shared container is starting.
+
+    containerd 2.1 gets a second connection. 1.7.24 could deadlock on it, and needs the command of doctor.
+    """
+    node = plain
     pods, names = PlainPods(node.api, node.large), []
-    node.large.runtime.tag_image(IMAGE, "docker.io/library/busybox:1.37")
-    until(lambda: has_only_a_new_ready_daemon(node, None), "a ready daemon", limit_seconds=300)
+    until(lambda: "is connected" in doctor(node), "the connection", limit_seconds=120)
     with node.large.holding(lambda: names.append(pods.create("shared"))):
         names.append(pods.create("exclusive", limits={"cpu": 2, "memory": "32Mi"}))
         exclusive = node.large.cpus(pods.container(names[1]))
     shared = pods.container(names[0])
-    assert exclusive < node.large.cpus(shared)
-    [command] = until(lambda: re.findall(r"kubectl run .*", doctor(node)), "the remedy", limit_seconds=120)
-    node.shell(command)
-    assert node.large.cpus(shared) == ALL - exclusive
+    assert exclusive < node.large.first_cpus(shared)
+    if DEBIANS_VERSION == "1.7":
+        node.large.runtime.tag_image(IMAGE, "docker.io/library/busybox:1.37")
+        [command] = until(
+            lambda: re.findall(r"kubectl run .*", doctor(node)), "the remedy", limit_seconds=120
+        )
+        assert exclusive < node.large.cpus(shared)
+        node.shell(command)
+    until(lambda: node.large.cpus(shared) == ALL - exclusive, "the end of the overlap", limit_seconds=60)
     until(lambda: "not-applied" not in doctor(node), "the warning to end", limit_seconds=120)
-    for name in names:
-        node.api.delete(f"{PODS}/{name}")
-    until(lambda: not node.pods(), "the pods' deletion", limit_seconds=150)
-
-
-@pytest.mark.timeout(600)
-def test_a_daemon_that_cannot_start_leaves_the_old_one_serving(node):
-    [old] = node.daemons()
-    node.upgrade(
-        {"extraArgs": ["--deadline=never"]},
-        until_daemons=lambda now: any(one.get("restartCount") for one in now.values()),
-        what="the new daemon to fail",
-    )
-    assert node.daemons()[old]["ready"]
-    node.drain()
-    node.create("after")
-    node.check()
+    node.delete_pods()
