@@ -5,13 +5,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
-from pathlib import Path
 
 import pytest
+import yaml
 from cluster.builds import built
 from cluster.gated import PODS, Worker
 from cluster.manual import Commands
-from cluster.shell import REPOSITORY
 from cluster.story_cluster import StoryCluster, story_cluster
 from docs.stories_page import KUBELET
 from harness.pods import Container, Pod, unique
@@ -19,15 +18,13 @@ from harness.pods import Container, Pod, unique
 pytestmark = pytest.mark.timeout(900)
 
 Settings = Mapping[str, object]
-PAGE, EXAMPLE = "docs/kubelet.md", '{"topologyManagerPolicy": "restricted"}'
-(STEP_4,) = re.findall(r"(?ms)^4\. (.*?)^5\. ", (REPOSITORY / PAGE).read_text())
-NAMED_IN_STEP_4 = set(re.findall(r"`([^`]+)`", STEP_4))
+PAGE, EXAMPLE = "docs/kubelet.md", "topologyManagerPolicy: restricted"
 
 DEFAULTS = {
     "topologyManagerPolicy": "none",
     "topologyManagerScope": "container",
     "cpuManagerPolicy": "none",
-    "cpuManagerPolicyOptions": {},
+    "cpuManagerPolicyOptions": None,
     "memoryManagerPolicy": "None",
     "reservedSystemCPUs": "",
     "reservedMemory": [],
@@ -52,27 +49,27 @@ def worker(cluster: StoryCluster, request: pytest.FixtureRequest) -> Iterator[Wo
     cluster.wait_until_steering(chosen)
 
 
-def rejected_by_the_check(cluster: StoryCluster, worker: Worker, change: Settings) -> list[str]:
-    """Take step 1."""
-    page = Commands(cluster.shell, PAGE, "Steps", {"worker-1": worker.name, EXAMPLE: json.dumps(change)})
-    output = page.next_output()
-    assert "of 2 pods admitted" in output, "the test's pod and the daemon's"
-    return re.findall(r"(?m)^ *\d+ +(?:default/)?([a-z]+)-\S+ +\S+ +no$", output)
+def check(cluster: StoryCluster, worker: Worker, change: Settings | None) -> str:
+    """Take step 1, with the user's own settings if there are any. Return the command's messages."""
+    heading = "Steps" if change is None else "Check your own settings"
+    messages = Commands(
+        cluster.shell, PAGE, heading, {"worker-1": worker.name, EXAMPLE: json.dumps(change)}
+    ).run()
+    assert "admit 2 running pods" in messages, "the test's pod and the daemon's"
+    return messages
 
 
-def apply(cluster: StoryCluster, worker: Worker, change: Settings) -> None:
-    """Take steps 2 to 5. A state file is deleted only if step 4 names it, and a setting that changes."""
+def apply(cluster: StoryCluster, worker: Worker, messages: str) -> None:
+    """Take the other steps, with the printed commands and settings. The boot rule is left out."""
+    drain, removal, doctor, uncordon = re.findall(r"(?m)^ {5}((?:kubectl|rm) .*)$", messages)
     with cluster.daemon_set():
-        cluster.page("Drain the node", worker).run()
+        cluster.shell(drain)
     worker.kubelet.kill()
-    if NAMED_IN_STEP_4 & {*change, *change.get("cpuManagerPolicyOptions", ())}:
-        for file in Path(worker.kubelet.paths["devicePluginDirectory"]).parent.glob("*_state"):
-            if file.name in NAMED_IN_STEP_4:
-                file.unlink()
-    worker.kubelet.restart_with(change)
+    cluster.shell(removal)
+    worker.kubelet.restart_with(yaml.safe_load((cluster.shell.folder / "90-numa.conf").read_text()))
     cluster.wait_until_steering(worker)
-    cluster.shell(f"kubectl numaplace doctor {worker.name}")
-    cluster.shell(f"kubectl uncordon {worker.name}")
+    cluster.shell(doctor)
+    cluster.shell(uncordon)
 
 
 def test_each_kind_of_change_leaves_the_kubelet_and_its_pod_running(
@@ -83,17 +80,15 @@ def test_each_kind_of_change_leaves_the_kubelet_and_its_pod_running(
     gated.deploy("service", {"cpu": 4, "memory": "256Mi"}, replicas=1, nodeSelector=here)
     gated.wait_running(1)
     for change, exclusive_cpus in (
-        ({"topologyManagerPolicy": "best-effort"}, 0),
-        (STATIC_MANAGERS | {"topologyManagerPolicy": "restricted"}, 4),
-        ({"topologyManagerPolicy": "single-numa-node", "topologyManagerScope": "pod"}, 4),
+        ({"topologyManagerPolicy": "restricted"}, 0),
+        (None, 4),
         ({"cpuManagerPolicyOptions": {"full-pcpus-only": "true"}}, 4),
         (STRICT, 4),
         ({"reservedSystemCPUs": "0-1"}, 4),
         ({"reservedMemory": [{"numaNode": 0, "limits": {"memory": "2Gi"}}]}, 4),
         (DEFAULTS, 0),
     ):
-        assert rejected_by_the_check(cluster, worker, change) == []
-        apply(cluster, worker, change)
+        apply(cluster, worker, check(cluster, worker, change))
         gated.wait_running(1)
         assert [len(held.cpus) for held in worker.held().values()] == [exclusive_cpus], change
     assert len(worker.rejections()) == rejections
@@ -120,10 +115,15 @@ def test_the_check_agrees_with_a_restricted_kubelet(
         return gated.pods()[name]["status"]["phase"]
 
     assert outcome() == "Running"
-    assert rejected_by_the_check(cluster, worker, change) == ["database"] * (phase == "Failed")
+    command = f"echo '{json.dumps(change)}' | kubectl numaplace kubelet-config {worker.name} -f -"
+    said = cluster.shell(command, fails=1)
+    assert (said.out, "stall" in said.err) == ("", True), "six NUMA nodes with hugepages, GPUs and VFs"
+    assert re.findall(r"(?m)^  default/([a-z]+)-", said.err) == ["database"] * (phase == "Failed")
     gated.clear()
-    apply(cluster, worker, change)
-    assert outcome() == phase
+    with worker.kubelet.running_with(change):
+        cluster.wait_until_steering(worker)
+        assert outcome() == phase
+        gated.clear()
 
 
 def test_without_step_4_an_option_alone_stops_the_kubelet(worker: Worker) -> None:

@@ -62,13 +62,17 @@ exec "$@"
 
 @dataclass(frozen=True, slots=True)
 class KubeletOptions:
-    """The settings that matter for placement; ``extra`` are further KubeletConfiguration keys."""
+    """The settings that matter for placement; ``extra`` are further KubeletConfiguration keys.
+
+    ``flags`` are further arguments of the kubelet.
+    """
 
     topology_manager_policy: str = "none"
     topology_manager_scope: str = "container"
     static_cpu_manager: bool = False
     static_memory_manager: bool = False
     extra: Mapping[str, object] = field(default_factory=dict)
+    flags: tuple[str, ...] = ()
 
     def configuration(self) -> dict[str, object]:
         settings: dict[str, object] = {
@@ -206,7 +210,7 @@ class Kubelet:
             "--v": 4,
         }
         command = [str(binary), *(f"{flag}={value}" for flag, value in flags.items())]
-        self._process = Process([*enter, *command], self.log)
+        self._process = Process([*enter, *command, *self.options.flags], self.log)
         until(self._ready, "the kubelet to be ready", limit_seconds=60, detail=self.tail)
 
     def _ready(self) -> bool:

@@ -173,6 +173,8 @@ async def test_a_static_kubelet_keeps_its_sum_when_the_percentage_goes(ask: Site
     has = STORIES | reserved("3435973888") | {"reservedSystemCPUs": "0"}
     result = await ask(has | {"evictionHard": {"memory.available": "5%"}})
     assert read_yaml(result.out) == HEADER | {"evictionHard": {"memory.available": "3435973888"}}
+    unrelated = await ask(has | {"evictionHard": {"memory.available": "5%"}}, change={"maxPods": 5})
+    assert (unrelated.code, "5% a size" in unrelated.err) == (0, True)
 
 
 async def test_the_steps_name_the_nodes_files(ask: Site, root: Path) -> None:
@@ -215,6 +217,12 @@ async def test_unknown_requests_are_named(ask: Site) -> None:
             1,
             "adds up",
         ),
+        (
+            dict.fromkeys(("kubeReservedCgroup", "systemReservedCgroup")) | {"reservedSystemCPUs": "9"},
+            None,
+            1,
+            "online",
+        ),
         ({"systemReserved": {"cpu": 1}}, None, 1, "quoted"),
         ({"cpuManagerPolicyOptions": {"full-pcpus-only": "true"}}, None, 1, "takes no options"),
         ({"topologyManagerPolcy": "restricted"}, None, 2, '"topologyManagerPolicy"'),
@@ -231,6 +239,14 @@ async def test_no_yaml_but_a_reason(ask: Site, change: Any, layout: Any, code: i
     assert word in result.err
 
 
+async def test_a_kubelet_that_can_stall_already_can_be_changed(ask: Site) -> None:
+    has = EKS | STORIES | reserved("993Mi") | {"topologyManagerPolicy": "restricted"}
+    result = await ask(
+        has, change={"maxPods": 5}, layout=[(4, 8, 1)] * 8, pods=[{"cpu": "2", "memory": "1Gi"}]
+    )
+    assert (result.code, read_yaml(result.out)) == (0, HEADER | {"maxPods": 5})
+
+
 async def test_a_file_is_merged_as_a_drop_in(ask: Site) -> None:
     change = {
         "kubeReserved": {"memory": "1Gi"},
@@ -243,12 +259,28 @@ async def test_a_file_is_merged_as_a_drop_in(ask: Site) -> None:
     assert "keeps the node's cpu" in result.err
 
 
+@pytest.mark.parametrize(
+    ("removal", "printed"),
+    [
+        (None, dict.fromkeys(EKS["evictionHard"])),
+        ({"memory.available": None}, {"memory.available": None, **DISKS}),
+    ],
+)
+async def test_a_removed_threshold_leaves_the_sum(ask: Site, removal: Any, printed: Any) -> None:
+    result = await ask(EKS, change=STORIES | reserved("893Mi") | {"evictionHard": removal})
+    assert (result.code, read_yaml(result.out)["evictionHard"]) == (0, printed)
+
+
 async def test_configz_wins_over_the_kubelets_file(ask: Site) -> None:
     result = await ask(EKS, file=HEADER)
     assert read_yaml(result.out) == HEADER | STORIES | reserved("497Mi", "496Mi")
 
 
-@pytest.mark.parametrize("file", [None, {"kubelet-arg": ["max-pods=50"]}], ids=["missing", "partial"])
+@pytest.mark.parametrize(
+    "file",
+    [None, {"kubelet-arg": ["max-pods=50"]}, HEADER | {"kubeReserved": {"memory": "much"}}],
+    ids=["missing", "partial", "invalid"],
+)
 async def test_nothing_is_derived_from_unknown_settings(ask: Site, file: Any) -> None:
     result = await ask(None, file=file)
     assert (result.code, result.out, "settings are not known" in result.err) == (1, "", True)
@@ -258,3 +290,16 @@ async def test_a_file_has_the_default_thresholds(ask: Site) -> None:
     result = await ask(None, file=HEADER)
     assert read_yaml(result.out) == HEADER | STORIES | DEFAULTS["kubeadm"][1]
     assert "flags" in result.err.partition("The kubelet would start")[0]
+
+
+@pytest.mark.parametrize(("allocatable", "code"), [("63388Mi", 0), ("62364Mi", 1)])
+async def test_the_node_shows_a_flag_that_overrides_the_file(ask: Site, allocatable: str, code: int) -> None:
+    ask.api.objects.by_path["/api/v1/nodes/n1"] = {
+        "status": {
+            "nodeInfo": {"kubeletVersion": "v1.32.0"},
+            "capacity": {"memory": "64Gi", "hugepages-1Gi": "2Gi"},
+            "allocatable": {"memory": allocatable},
+        }
+    }
+    result = await ask(None, file=HEADER, layout=[(4, 32, 1)] * 2)
+    assert (result.code, bool(result.out)) == (code, not code)

@@ -216,3 +216,19 @@ def test_kubelet_1_38_names_the_resource_that_its_managers_lack(resource, amount
     assert last_step(parse(scenario))["reason"] == "UnexpectedAdmissionError"
     newer = parse(scenario | {"kubeletVersion": 1.38})
     assert last_step(newer)["reason"] == explain(newer, None).cause.prediction.reason == f"OutOf{resource}"
+
+
+@pytest.mark.parametrize("flag", ["system-reserved", "kube-reserved"])
+@pytest.mark.parametrize(
+    ("threshold", "right", "wrong"),
+    [([], "2Gi", "2148Mi"), (["eviction-hard=memory.available<500Mi"], "2548Mi", "2Gi")],
+)
+def test_rke2_and_k3s_have_no_memory_threshold_of_their_own(flag, threshold, right, wrong):
+    def start(size):
+        flags = ["memory-manager-policy=Static", f"{flag}=memory=2Gi", f"reserved-memory=0:memory={size}"]
+        text = safe_dump({"node": NODE, "kubelet": {"kubelet-arg": [*flags, *threshold]}})
+        simulate(parse_scenario(text, source="rke2"))
+
+    start(right)
+    with pytest.raises(ScenarioError, match="adds up"):
+        start(wrong)

@@ -11,7 +11,7 @@ from contextlib import closing
 
 from numaplace import __version__
 from numaplace.adapters.apiserver.client import ApiClient
-from numaplace.adapters.apiserver.configz import fetch_configz
+from numaplace.adapters.apiserver.configz import fetch_configz, fetch_reserved_bytes
 from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV, find_credentials
 from numaplace.adapters.kubelet.config.read import KubeletFact, settings_of
 from numaplace.config.schema import ClusterMode, Config
@@ -38,3 +38,16 @@ async def read_configz(config: Config, env: Mapping[str, str]) -> KubeletFact:
     except (InputError, PeerError, TimeoutError) as error:
         return KubeletFact(problem=f"the node's configz cannot be read ({str(error) or 'no response'})")
     return KubeletFact(settings_of(document), document, (f"configz of node {name}",))
+
+
+async def read_reserved_bytes(config: Config, env: Mapping[str, str]) -> int | None:
+    """Return the memory that the running kubelet reserves according to its Node; ``None`` if unknown."""
+    name = env.get(NODE_NAME_ENV)
+    if not name or config.cluster.enabled is ClusterMode.OFF:
+        return None
+    try:
+        with closing(ApiClient(find_credentials(env), user_agent=f"numaplace/{__version__}")) as client:
+            async with asyncio.timeout(CONFIGZ_SECONDS):
+                return await fetch_reserved_bytes(client, name)
+    except (InputError, PeerError, TimeoutError):
+        return None

@@ -9,7 +9,7 @@ dpdk.yaml: e2e/guest/test_guest_dpdk.py
 kind: e2e/cluster/test_quickstart.py::test_the_page
 namespace.yaml: e2e/cluster/test_guide.py::test_the_readme_then_the_upgrade_then_the_removal
 nvidia-smi-topo.txt: tests/docs/test_commands.py::test_command_works
-pod-sizes.jq: e2e/cluster/test_stories.py::test_the_check_tries_the_pods_together
+pod-sizes.jq: tests/docs/test_pod_sizes.py::test_a_pod_that_fits_only_alone_is_rejected
 quickstart-pods.yaml: e2e/cluster/test_guide.py::test_the_readmes_quickstart_shows_a_gain
 redirect-vendor-plugins.yaml: e2e/cluster/test_redirect.py
 scenario*.yaml: tests/simulate/test_cli_simulate.py::test_an_example_fits_100_columns

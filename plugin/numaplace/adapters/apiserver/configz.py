@@ -18,7 +18,7 @@ from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.credentials import Credentials
 from numaplace.adapters.apiserver.decode import decode
 from numaplace.adapters.apiserver.responses import UNAVAILABLE, CertificateError
-from numaplace.core.model.names import Amounts, ResourceName, is_extended_resource
+from numaplace.core.model.names import HUGEPAGES_PREFIX, MEMORY, Amounts, ResourceName, is_extended_resource
 from numaplace.core.model.quantity import parse_quantity
 from numaplace.util.errors import PeerError
 
@@ -71,6 +71,7 @@ class _Status(msgspec.Struct, rename="camel"):
     daemon_endpoints: _Endpoints = msgspec.field(default_factory=_Endpoints)
     conditions: tuple[_Condition, ...] = ()
     allocatable: dict[ResourceName, str | float] = {}
+    capacity: dict[ResourceName, str | float] = {}
 
 
 class _Node(msgspec.Struct):
@@ -211,6 +212,23 @@ async def fetch_extended_resources(client: ApiClient, node_name: str) -> Amounts
             if is_extended_resource(name) and (amount := int(parse_quantity(str(quantity)))) > 0:
                 amounts[name] = min(amount, _LARGEST_AMOUNT)
     return amounts
+
+
+async def fetch_reserved_bytes(client: ApiClient, node_name: str) -> int:
+    """Return the memory that the kubelet keeps from pods, by its reservations and its hard threshold.
+
+    Needs ``get`` on ``nodes``; raises ``PeerError``.
+    """
+    status = await _fetch_status(client, node_name)
+    pages = [size for name, size in status.capacity.items() if name.startswith(HUGEPAGES_PREFIX)]
+    try:
+        total, *others = (
+            int(parse_quantity(str(size)))
+            for size in (status.capacity[MEMORY], status.allocatable[MEMORY], *pages)
+        )
+    except (KeyError, ValueError) as exc:
+        raise PeerError(f"the status of node {node_name} has no valid amount of memory") from exc
+    return total - sum(others)
 
 
 async def _fetch_status(client: ApiClient, node_name: str) -> _Status:

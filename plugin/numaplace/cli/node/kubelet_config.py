@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import shlex
 from argparse import ArgumentParser
 from collections.abc import Iterable, Iterator, Sequence
@@ -9,11 +10,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV
-from numaplace.adapters.kubelet.config.aligning import aligning, changes, with_thresholds
+from numaplace.adapters.kubelet.config.aligning import aligning, changes, reserved_bytes, with_thresholds
 from numaplace.adapters.kubelet.config.distributions import distribution_of, kubelet_root
 from numaplace.adapters.kubelet.config.flags import FLAGS
 from numaplace.adapters.kubelet.config.patch import HEADER, patched
 from numaplace.adapters.kubelet.config.state_files import CPU_FILE, MEMORY_FILE
+from numaplace.adapters.kubelet.config.validation import refusals
 from numaplace.adapters.kubelet.config.values import Document
 from numaplace.cli.console import Console, add_config_option, command_parser
 from numaplace.cli.output.table import filled
@@ -21,14 +23,22 @@ from numaplace.cli.pod.manifest import manifest_text
 from numaplace.cli.simulation.live import read_live_node
 from numaplace.config.schema import Config
 from numaplace.config.yamlfile.document import yaml_comment, yaml_text
-from numaplace.core.model.prices import KUBELET_STEPS, STATIC_MEMORY_AT_BOOT
+from numaplace.core.model.prices import KUBELET_STEPS, SLOW_ADMISSIONS, STATIC_MEMORY_AT_BOOT
 from numaplace.core.model.text import counted
-from numaplace.simulate.live.change import machine_of, notes, objection, rejections, start_failures
+from numaplace.doctor.running_config import read_reserved_bytes
+from numaplace.simulate.live.change import (
+    can_stall,
+    machine_of,
+    notes,
+    rejections,
+    start_failures,
+    too_many_numa_nodes,
+)
 from numaplace.simulate.live.facts import LiveNode
 from numaplace.util.errors import ScenarioError
 
 _DRAIN = "--ignore-daemonsets --delete-emptydir-data --pod-selector app.kubernetes.io/name!=numaplace-gate"
-_UNREADABLE = "See docs/install.md#kubelet-settings-by-distribution."
+_UNREADABLE = "Let the daemon read the kubelet's configz (docs/install.md#kubelet-settings-by-distribution)."
 _LESS_ROOM = "Pods cannot request what is reserved."
 _COMMENTS = {
     "topologyManagerPolicy: best-effort": "A pod that cannot be aligned starts split.",
@@ -72,17 +82,16 @@ def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
     text = None if arguments.filename is None else manifest_text(arguments.filename)
     node, config = read_live_node(arguments, console)
-    facts, count = node.kubelet, len(node.view.topology.nodes)
-    if text is None and count == 1:
+    if text is None and len(node.view.topology.nodes) == 1:
         console.warn("This node needs no change: it has one NUMA node, so every pod is aligned.")
         return 0
-    if facts.problem or facts.partial:
-        why = facts.problem or f"{facts.source} has only a part of them"
-        return _refuse(console, f"the kubelet's settings are not known: {why}. {_UNREADABLE}")
     if not node.view.machine_memory:
         return _refuse(console, f"the memory of the NUMA nodes cannot be read in {config.host.sysfs}")
+    facts = node.kubelet
     old = with_thresholds(facts.document, from_configz=facts.from_configz)
     node = replace(node, kubelet=replace(facts, document=old))
+    if why := facts.problem or ("" if facts.from_configz else _doubt_of_file(node, config, console)):
+        return _refuse(console, f"the kubelet's settings are not known: {why}", [_UNREADABLE])
     if text is None:
         new, remarks = aligning(old, machine_of(node)), list[str]()
     else:
@@ -97,25 +106,45 @@ def main(argv: Sequence[str], console: Console) -> int:
     return _judge(console, node, config, new=new, changed=changes(old, new))
 
 
+def _doubt_of_file(node: LiveNode, config: Config, console: Console) -> str:
+    """Return why the file cannot have all settings of the running kubelet; empty if it may."""
+    facts, machine = node.kubelet, machine_of(node)
+    if facts.partial:
+        return f"{facts.source} has only a part of them"
+    if invalid := next(refusals(facts.document, minor=machine.minor), None):
+        return f"no kubelet runs with {facts.source}: {invalid.key}: {invalid.text}"
+    real, stated = (
+        asyncio.run(read_reserved_bytes(config, console.env)),
+        reserved_bytes(facts.document, machine),
+    )
+    if real in (None, stated):
+        return ""
+    return (
+        f"{facts.source} reserves {stated} bytes and the Node {real}, so flags or drop-in files override it"
+    )
+
+
 def _judge(console: Console, node: LiveNode, config: Config, *, new: Document, changed: Document) -> int:
     """Print the changed keys, unless they harm the kubelet. Then print the rejected pods or the steps."""
-    failures, reason = start_failures(node, new), objection(node, new)
-    if reason:
-        _refuse(console, reason)
-    if failures:
-        _refuse(console, "the kubelet would not start with these settings:", failures)
-    if reason or failures:
-        return 1
+    if reason := too_many_numa_nodes(node, new):
+        return _refuse(console, reason)
+    if failures := start_failures(node, new):
+        return _refuse(console, "the kubelet would not start with these settings:", failures)
     try:
         rejected = list(rejections(node, new))
     except ScenarioError as error:
         return _refuse(console, "these settings do not suit this node:", error.problems)
-    console.say(_yaml(changed))
-    console.flush()
+    # If it can stall already, doctor says so, and another change must remain possible.
+    if stalls := can_stall(node, new) and not can_stall(node, node.kubelet.document):
+        _refuse(console, f"the kubelet would start, but one pod could stall it ({SLOW_ADMISSIONS})")
+    else:
+        console.say(_yaml(changed))
+        console.flush()
     pods = counted(len(node.view.pods), "running pod")
     if rejected:
         _refuse(console, f"the kubelet would start, but reject {len(rejected)} of {pods}:", rejected)
         console.warn(f"Resize these pods, or move them to another node ({KUBELET_STEPS}#rejected-pods).")
+    if rejected or stalls:
         return 1
     console.warn(f"The kubelet would start with these settings, and admit {pods}. To apply them:")
     name = console.env.get(NODE_NAME_ENV) or "NODE"
@@ -143,17 +172,18 @@ def _steps(name: str, config: Config, *, new: Document, changed: Document) -> It
     root = kubelet_root(config.kubelet.pod_resources_socket, distribution)
     yield "Drain the node:", f"kubectl drain {name} {_DRAIN}"
     place = f" On {distribution.name}: {distribution.change}." if distribution else ""
-    flags = ", ".join(f"--{flag}" for flag, key in FLAGS.items() if key in changed) or "for these settings"
+    flags = ", ".join(f"--{flag}" for flag, key in FLAGS.items() if key in changed) or "for these keys"
     yield (
-        "Stop the kubelet, and put the settings where an upgrade keeps them "
-        f"({KUBELET_STEPS}#where-settings-last).{place} Flags override files, so remove the kubelet's flags "
-        f"{flags}, if it has any.",
+        "Stop the kubelet, and add the settings where an upgrade keeps them "
+        f"({KUBELET_STEPS}#where-settings-last).{place} Flags override files, so remove or adapt any of "
+        f"the kubelet's flags {flags}.",
     )
     files = shlex.join(str(root / file) for file in (CPU_FILE, MEMORY_FILE))
     yield "On the node, delete the state files, or the kubelet does not start:", f"rm -f {files}"
     if new.get("memoryManagerPolicy") == "Static":
         yield (
-            f"Let each boot delete the memory manager's state ({STATIC_MEMORY_AT_BOOT}):",
+            "Let each boot delete the memory manager's state. Where that is impossible, as on Talos, "
+            f"leave out memoryManagerPolicy ({STATIC_MEMORY_AT_BOOT}):",
             f"echo {shlex.quote(f'r! {root / MEMORY_FILE}')} >/etc/tmpfiles.d/kubelet-memory.conf",
         )
     yield (

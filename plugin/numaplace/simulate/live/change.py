@@ -12,7 +12,7 @@ from numaplace.adapters.kubelet.config.start_up import HostMachine, start_up_ref
 from numaplace.adapters.kubelet.config.values import Document, mapping
 from numaplace.core.model.mask import MAX_ENUMERATED_NODES
 from numaplace.core.model.names import MEMORY
-from numaplace.core.model.prices import MANY_NUMA_NODES_PAGE, SLOW_ADMISSIONS
+from numaplace.core.model.prices import MANY_NUMA_NODES_PAGE
 from numaplace.core.model.ranges import ranges
 from numaplace.core.prediction.merge_cost import MERGING_POLICIES, HintSources, merges_quickly
 from numaplace.core.prediction.request import is_compute
@@ -43,24 +43,26 @@ def start_failures(node: LiveNode, settings: Document) -> list[str]:
     return [f"{one.key}: {one.text}" for one in start_up_refusals(settings, machine) if one not in disproved]
 
 
-def objection(node: LiveNode, document: Document) -> str:
-    """Return why the manual advises against these settings on this node; empty if it does not."""
-    settings, topology = settings_of(document), node.view.topology
-    count, pins_memory = len(topology.nodes), settings.memory_policy == "Static"
+def too_many_numa_nodes(node: LiveNode, document: Document) -> str:
+    """Return why the node is too large for these settings, and for their replay; empty if it is not."""
+    settings, count = settings_of(document), len(node.view.topology.nodes)
     if settings.policy != PolicyName.NONE and count > DEFAULT_MAX_ALLOWABLE_NUMA_NODES:
         return f"{count} NUMA nodes are too many for an aligning policy: use NRI ({MANY_NUMA_NODES_PAGE})"
-    if pins_memory and count > MAX_ENUMERATED_NODES:
+    if settings.memory_policy == "Static" and count > MAX_ENUMERATED_NODES:
         return f"with {count} NUMA nodes, pinned memory can hang the kubelet ({MANY_NUMA_NODES_PAGE})"
-    sources = HintSources.of(node.view)
+    return ""
+
+
+def can_stall(node: LiveNode, document: Document) -> bool:
+    """Return whether admissions would be too slow to advise these settings."""
+    settings, topology, sources = settings_of(document), node.view.topology, HintSources.of(node.view)
     devices = {name: sizes for name, sizes in sources.sizes.items() if not is_compute(name)}
     sources = replace(sources, sizes=devices, minor=machine_of(node).minor)
     if settings.cpu_policy == "static":
         sources = sources.with_exclusive_cpus(topology)
-    if pins_memory:
+    if settings.memory_policy == "Static":
         sources = sources.with_pinned_memory(topology, node.view.machine_memory)
-    if settings.policy in MERGING_POLICIES and not merges_quickly(sources):
-        return f"under the policy {settings.policy}, one pod can stall this kubelet ({SLOW_ADMISSIONS})"
-    return ""
+    return settings.policy in MERGING_POLICIES and not merges_quickly(sources)
 
 
 def rejections(node: LiveNode, settings: Document) -> Iterator[str]:
@@ -83,6 +85,9 @@ def notes(node: LiveNode, document: Document) -> Iterator[str]:
         yield "nri.mode: exclusive is active, and these settings would make it inactive (docs/nri.md)."
     if aligns and (gates := list(filter(settings.enables, NOT_PREDICTED_GATES))):
         yield f"numaplace does not steer with the feature gate {gates[0]}, whose effect is not simulated."
+    threshold = str(mapping(document, "evictionHard").get("memory.available"))
+    if pins_memory and threshold.endswith("%") and threshold not in ("0%", "100%"):
+        yield f"Make evictionHard's {threshold} a size, or the kubelet exits after a boot with other memory."
     with_memory = {id_ for id_, sizes in view.machine_memory.items() if sizes.get(MEMORY)}
     lacking = with_memory ^ set(view.topology.nodes_with_cpus)
     if lacking and pins_memory and settings.policy == PolicyName.SINGLE_NUMA_NODE:

@@ -48,14 +48,13 @@ def aligning(document: Document, machine: HostMachine) -> dict[str, Any]:
 def _with_reserved_memory(document: dict[str, Any], machine: HostMachine, *, key: str) -> dict[str, Any]:
     """Keep a valid ``reservedMemory``, or else derive it. ``key`` gets a reservation if there is none."""
     sizes = machine.memory or {}
-    capacity_bytes = sum(one[MEMORY] for one in sizes.values())
     reservation = reservation_of(document)
     is_valid = bool(reservation.numa_memory) and not any(
         failure.key == "memoryManagerPolicy" for failure in start_up_refusals(document, machine)
     )
     if isinstance(reservation.hard_eviction, float):
         # The memory differs between boots. A percentage of it would then miss the sum of reservedMemory.
-        size = threshold_bytes(reservation.hard_eviction, capacity_bytes=capacity_bytes)
+        size = threshold_bytes(reservation.hard_eviction, capacity_bytes=_capacity_bytes(machine))
         size += 0 if is_valid else -size % _MIB
         text = binary_text(size) if size else "0%"
         document = merge_patch(document, {"evictionHard": {"memory.available": text}})
@@ -70,13 +69,21 @@ def _with_reserved_memory(document: dict[str, Any], machine: HostMachine, *, key
     if not reservation.system.get(MEMORY) and not reservation.kube.get(MEMORY):
         added = sum(min(_GIB, size // 8 // _MIB * _MIB) for size in near.values())
         document = merge_patch(document, {key: {MEMORY: binary_text(added)}})
-    total = reservation_of(document).memory(capacity_bytes=capacity_bytes).get(MEMORY, 0)
     entries = [
         {"numaNode": node, "limits": {"memory": binary_text(size)}}
-        for node, size in _shares(total, near, usable).items()
+        for node, size in _shares(reserved_bytes(document, machine), near, usable).items()
         if size
     ]
     return {**document, "reservedMemory": entries}
+
+
+def reserved_bytes(document: Document, machine: HostMachine) -> int:
+    """Return the sum that ``reservedMemory`` must have."""
+    return reservation_of(document).memory(capacity_bytes=_capacity_bytes(machine)).get(MEMORY, 0)
+
+
+def _capacity_bytes(machine: HostMachine) -> int:
+    return sum(sizes[MEMORY] for sizes in (machine.memory or {}).values())
 
 
 def _shares(total: int, near: Mapping[int, int], usable: Mapping[int, int]) -> dict[int, int]:
@@ -99,13 +106,19 @@ def _shares(total: int, near: Mapping[int, int], usable: Mapping[int, int]) -> d
 
 
 def changes(old: Document, new: Document) -> dict[str, Any]:
-    """Return the keys that differ, with ``None`` for a removed key.
+    """Return the keys that differ, with ``None`` for a removed key or entry.
 
     A mapping is whole, so the result is right in a drop-in file, which merges mappings, and in the main
     file, where an ``evictionHard`` with one signal would turn the others off.
     """
     differing = (key for key in {**POLICIES, **new, **old} if _value(old, key) != _value(new, key))
-    return {key: new.get(key) for key in differing}
+    return {key: _replacing(old.get(key), new.get(key)) for key in differing}
+
+
+def _replacing(old: object, new: object) -> object:
+    if isinstance(old, dict) and isinstance(new, dict):
+        return {name: _replacing(old.get(name), new.get(name)) for name in {**old, **new}}
+    return new
 
 
 def _value(document: Document, key: str) -> object:

@@ -14,10 +14,10 @@ USUAL_ROOT = "/var/lib/kubelet"
 class Distribution:
     """A Kubernetes distribution, which is recognised by the path ``marker`` on its nodes.
 
-    ``change`` tells the user how to change a setting of the kubelet. ``file`` and ``directory`` are the
-    kubelet's configuration file and drop-in directory. They are needed if the kubelet's command line cannot
-    be read, for example because the kubelet is embedded in another program. ``root`` is the kubelet's
-    ``--root-dir``, which contains the sockets of its APIs.
+    ``change`` tells the user how to change a setting of the kubelet, in a place that an upgrade keeps.
+    ``file`` and ``directory`` are the kubelet's configuration file and drop-in directory. They are needed if
+    the kubelet's command line cannot be read, for example because the kubelet is embedded in another
+    program. ``root`` is the kubelet's ``--root-dir``, which contains the sockets of its APIs.
     """
 
     name: str
@@ -35,7 +35,7 @@ def _rancher(name: str) -> Distribution:
         {"k3s": "K3s", "rke2": "RKE2"}[name],
         f"/var/lib/rancher/{name}/agent",
         f"write it with kind: KubeletConfiguration into {directory}/90-numa.conf, then: systemctl restart "
-        f"{service}",
+        f"{service}. Before 1.32, use kubelet-arg in /etc/rancher/{name}/config.yaml",
         directory=directory,
     )
 
@@ -66,8 +66,7 @@ DISTRIBUTIONS = (
     Distribution(
         "Bottlerocket",
         "/etc/kubernetes/kubelet/config",
-        "set it under settings.kubernetes, in the node group's user data or with apiclient: apiclient set "
-        "kubernetes.SETTING=VALUE",
+        "set it under settings.kubernetes in the node group's user data; new nodes have it",
         file="/etc/kubernetes/kubelet/config",
     ),
     Distribution(
@@ -80,8 +79,8 @@ DISTRIBUTIONS = (
     Distribution(
         "OpenShift",
         "/etc/machine-config-daemon",
-        "set it under spec.kubeletConfig of a KubeletConfig for the node's pool: oc edit kubeletconfig. The "
-        "Machine Config Operator restarts the nodes one by one",
+        "set it in the pool's PerformanceProfile or, without one, under spec.kubeletConfig of a "
+        "KubeletConfig. The Machine Config Operator restarts the nodes one by one",
         file="/etc/kubernetes/kubelet.conf",
     ),
     Distribution(
@@ -107,7 +106,10 @@ DISTRIBUTIONS = (
     Distribution(
         "kubeadm",
         "/var/lib/kubelet/kubeadm-flags.env",
-        "edit /var/lib/kubelet/config.yaml, then: systemctl restart kubelet",
+        "kubeadm upgrade rewrites config.yaml, so write it with kind: KubeletConfiguration into "
+        "/etc/kubernetes/kubelet.conf.d/90-numa.conf, add --config-dir=/etc/kubernetes/kubelet.conf.d to "
+        "KUBELET_EXTRA_ARGS in /etc/default/kubelet or /etc/sysconfig/kubelet, then: "
+        "systemctl restart kubelet",
         file="/var/lib/kubelet/config.yaml",
     ),
     # This must come after kubeadm, because a kubeadm node on Azure has the same marker file.

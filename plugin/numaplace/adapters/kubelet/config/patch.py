@@ -45,7 +45,8 @@ def patched(node: Document, text: str, *, source: str) -> tuple[dict[str, Any], 
     ]
     if others := [f"--{name}" for name in found.flags if name not in FLAGS]:
         notes.append(f"These flags are not checked: {listed(others)}.")
-    return with_flags(merge_patch(node, given), found.flags), notes
+    # The kubelet applies its default thresholds before the drop-in files, so removed ones stay off.
+    return {"evictionHard": {}, **with_flags(merge_patch(node, given), found.flags)}, notes
 
 
 def _parts(document: object) -> list[Found]:

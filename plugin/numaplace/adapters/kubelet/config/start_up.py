@@ -22,6 +22,7 @@ from numaplace.core.managers.cpu.topology import CpuTopology
 from numaplace.core.managers.memory.machine import MachineMemory, machine_memory
 from numaplace.core.managers.memory.reserved import reserved_memory
 from numaplace.core.model.names import MEMORY, Amounts
+from numaplace.core.model.ranges import ranges
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.core.topology_manager.policy import policy_for
@@ -107,6 +108,7 @@ class _StartingKubelet:
             ("topologyManagerPolicy", "topologymanager.NewManager", "", self._topology),
             ("cpuManagerPolicy", "cpumanager.NewManager", cpu_advice, self.cpu),
             ("memoryManagerPolicy", "memorymanager.NewManager", memory_advice, self.memory),
+            ("reservedSystemCPUs", "app.getReservedCPUs", "", self._listed_cpus),
             ("systemReserved", "cm.validateNodeAllocatable", "", self._allocatable),
         ):
             try:
@@ -146,6 +148,12 @@ class _StartingKubelet:
         # Linux lists every page size for a NUMA node without memory, too.
         empty = dict.fromkeys({type_ for amounts in sizes.values() for type_ in amounts}, 0)
         return machine_memory({node: sizes.get(node, empty) for node in nodes}, reserved)
+
+    def _listed_cpus(self) -> None:
+        """Under ``static``, ``cpu`` reports the same error."""
+        cpus = self._machine.cpus
+        if cpus and self.settings.cpu_policy != "static" and (absent := self._reservation.cpus - cpus.cpus):
+            raise InputError(f"these CPUs are not online: {ranges(absent)}")
 
     def _allocatable(self) -> None:
         """Raise ``InputError`` if more memory or CPU is reserved than the machine has."""

@@ -89,9 +89,9 @@ class Found:
         """Whether the settings in ``completed`` show how much memory the kubelet reserves in total."""
         if not self.distribution or (self.distribution == TALOS and self.stated.get("systemReserved")):
             return True
-        return "memory" in mapping(
-            self.completed, "kubeReserved" if self.distribution == EKS else "systemReserved"
-        )
+        keys = {EKS: ["kubeReserved"], RANCHER: ["systemReserved", "kubeReserved"]}
+        stating = keys.get(self.distribution, ["systemReserved"])
+        return any("memory" in mapping(self.completed, key) for key in stating)
 
 
 def combined(parts: Sequence[Found]) -> Found:
