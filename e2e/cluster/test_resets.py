@@ -8,7 +8,7 @@ import time
 
 import pytest
 from cluster.builds import built
-from cluster.gated import MARKER, gated_cluster, setting
+from cluster.gated import MARKER, PODS, gated_cluster, setting
 from cluster.late_node import LateNode, late_worker
 
 RESETS, REPLICAS = int(setting("RESETS", "3")), 24
@@ -101,6 +101,22 @@ def test_databases_are_spread_after_an_upgrade_whose_new_daemon_is_late(gated, e
             node.upgrade()
             node.deploy(DATABASE, replicas=8)
             ends.append(node.pods_by_numa_node(8))
+        gated.clear()
+    assert (ends, node.worker.rejections()[rejections:]) == ([[4, 4]] * RESETS, [])
+
+
+def test_databases_are_spread_if_the_node_is_uncordoned_straight_after_the_kubelets_restart(gated, each_node):
+    """The Node still offers the marker, so the scheduler binds the pending pods at once."""
+    node, ends, rejections = each_node, [], len(each_node.worker.rejections())
+    for _ in range(RESETS):
+        node.deploy(DATABASE, replicas=8)
+        node.pods_by_numa_node(8)
+        gated.kubectl("cordon", node.worker.name)
+        gated.api.delete(PODS)
+        gated.wait(lambda: gated.phases() == {"Pending": 8}, "the replacements", detail=gated.phases)
+        node.worker.kubelet.restart_with({})
+        gated.kubectl("uncordon", node.worker.name)
+        ends.append(node.pods_by_numa_node(8))
         gated.clear()
     assert (ends, node.worker.rejections()[rejections:]) == ([[4, 4]] * RESETS, [])
 
