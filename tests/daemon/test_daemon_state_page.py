@@ -86,7 +86,7 @@ async def test_the_commands_on_the_node(site: Site) -> None:
     assert re.search(r"^worker-1 +cpu ", nodes[1], re.MULTILINE)
     assert re.search(r" nvidia.com/gpu +0 +8 +0 +least-allocated$", nodes[1], re.MULTILINE)
     assert fit[0] == 1, "all GPUs are taken"
-    assert re.search(r"^worker-1 +after +0 +default/left \(3 nvidia.com/gpu\)$", fit[1], re.MULTILINE)
+    assert re.search(r"^worker-1 +after +0 +default/left \(3 nvidia.com/gpu\) \*$", fit[1], re.MULTILINE)
     assert "0 of 1 nodes could align {nvidia.com/gpu: 3} now." in fit[1]
     assert easy[0] == 0
     assert json.loads(easy[1])["nodes"][0]["aligns"] == "now"

@@ -27,6 +27,7 @@ PRICES = {
     r"\bset cpuCFSQuota": r"no CPU limit",
     r"\bgive the init container": r"_INIT_PRICE",
     r"claim with a constraint": r"stays Pending",
+    r"\b(recreates?|restart|delete|evict) (the|these|those|this|its) pods?\b": r"DELETION_PRICE",
 }
 """The words that advise a change, and the words or constants that name its price."""
 
@@ -35,6 +36,11 @@ WITHOUT_PRICE = {
     "simulate/simulator/unmarked.py:_remedy": "marker_notes appends MARKER_PRICE",
     "simulate/live/kubelet.py:kubelet_sections": "it changes only a scenario file",
     "simulate/scenario/manifests.py:parse_manifests": "the namespace's label adds the marker anyway",
+    "core/explain/split.py:": "the Event appends DELETION_PRICE if the pod does not come back",
+    "core/explain/split.py:split_text": "the same",
+    "doctor/checks/nri.py:": "_degraded and _split append DELETION_PRICE",
+    "cli/fleet/report.py:": "the table marks the pods that do not come back",
+    "doctor/checks/turns.py:_denied": "these pods are Pending, and have done no work",
     "simulate/simulator/managers.py:managers_for": "it changes only a scenario file",
 }
 

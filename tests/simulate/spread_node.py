@@ -27,7 +27,7 @@ class SpreadNode:
     def __init__(self, numa_nodes=2, cpus=32, *, vfs=(), nri=False, weights=None, piled=()):
         self._nri, self._weights, self._numbers = nri, weights, count()
         self._memory = {numa: {"memory": 4 * cpus * GIB} for numa in range(numa_nodes)}
-        self.sizes, self.created, self.fixed = {}, {}, set()
+        self.sizes, self.created, self.fixed, self.jobs = {}, {}, set(), set()
         nodes = [
             {"id": numa, "cpus": f"{numa * cpus}-{(numa + 1) * cpus - 1}", "memory": f"{4 * cpus}Gi"}
             for numa in range(numa_nodes)
@@ -111,6 +111,7 @@ class SpreadNode:
             "gated": True,
             "served": (VF, MARKER),
             "spreading": Spreading(pods, self._weights or {}),
+            "coming_back": tuple(("default", name) for name in self.sizes if name not in self.jobs),
         }
         empty = State("0", numa_nodes_of(view.topology), **fields | more)
         return decode(encode(empty.with_view(view, created_seconds=self.created)), State)

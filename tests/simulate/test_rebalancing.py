@@ -53,6 +53,10 @@ def piled(counts, cpus=3, each=32, **options):
         ((1, 0), 0, False),
         ((8, 0, 0, 0), 6, True),
         ((4, 4, 0, 0), 4, True),
+        ((0, 8, 0, 0), 6, True),
+        ((8, 0, 4, 0), 6, True),
+        ((0, 0, 0, 8), 6, True),
+        ((8, 0, 8, 8), 6, False),
     ],
     ids=str,
 )
@@ -102,6 +106,27 @@ def test_pods_that_are_not_movable_stay_and_the_others_make_up_for_them():
     node.fixed = set(node.sizes)
     balance = judged(node)
     assert (balance.goal, balance.pods, is_warned(node)) == (balance.now, (), False)
+
+
+@pytest.mark.parametrize("nri", [False, True], ids=["steering", "NRI"])
+def test_pods_that_would_not_come_back_are_not_named(nri):
+    node = piled((8, 0), nri=nri)
+    node.jobs = {"db-5", "db-6", "db-7"}
+    assert is_warned(node)
+    assert (follow(node), node.pods_per_numa_node()) == (["db-4", "db-3", "db-2", "db-1"], [4, 4])
+
+
+def test_of_an_older_daemons_pods_only_replicas_are_named():
+    replicas = {"spread_replicas": (("default", "db-1"),), "packed_replicas": (("default", "db-2"),)}
+    balance = judged(piled((8, 0)), coming_back=None, **replicas)
+    assert [name for _, name in balance.pods] == ["db-2", "db-1"]
+
+
+def test_a_node_with_more_pods_than_the_kubelets_default_limit():
+    node = SpreadNode(cpus=256, piled=[[16] * 8 + [1] * 121, [1] * 121])
+    node.jobs = {name for name, (cpus, _) in node.sizes.items() if cpus == 1}
+    balance = judged(node)
+    assert (len(node.sizes), len(balance.pods), round(balance.after["cpu"])) == (250, 4, 0)
 
 
 @pytest.mark.parametrize("nri", [False, True], ids=["steering", "NRI"])

@@ -227,6 +227,7 @@ class State(Endpoint, frozen=True):
     - ``packed_replicas`` and ``spread_replicas`` are those ``pods`` that are replicas of a service
       (``core.scheduling.choice``). A replica is in ``packed_replicas`` if its labels show that it asks for,
       or was given, numaplace's node affinity ``pack``. The other replicas are in ``spread_replicas``.
+    - ``coming_back`` are those ``pods`` that can be deleted without loss (``core.scheduling.recreation``).
     - ``batch_schedulers`` names the schedulers that have placed or admitted some of the ``pods``: ``KAI``,
       ``Kueue`` or ``Volcano``.
     - ``opted_out`` are those ``pods`` that are without the marker on purpose (``core.model.marker``).
@@ -248,7 +249,7 @@ class State(Endpoint, frozen=True):
     - ``prefers_closest`` is the setting ``preferClosestNUMANodes``.
 
     Older daemons omit ``packed_replicas``, ``strict``, ``age_seconds``, ``follows_cpus``, ``vendor_chooses``,
-    ``plugins``, ``prefers_closest``, ``spreading`` and ``without_plugin``.
+    ``plugins``, ``prefers_closest``, ``spreading``, ``coming_back`` and ``without_plugin``.
     """
 
     PATH: ClassVar[str] = "/state"
@@ -290,6 +291,13 @@ class State(Endpoint, frozen=True):
     unsteered: tuple[str, ...] = ()
     unbound_memory: bool = False
     spreading: Spreading | None = None
+    coming_back: tuple[PodKey, ...] | None = None
+
+    def not_coming_back(self, pods: Iterable[PodKey]) -> list[PodKey]:
+        """Return the pods that are not known to come back. Of an older daemon's pods, only replicas are."""
+        replicas = (*self.spread_replicas, *self.packed_replicas)
+        known = set(replicas if self.coming_back is None else self.coming_back)
+        return [key for key in pods if key not in known]
 
     def with_view(self, view: NodeView, *, created_seconds: Mapping[PodKey, int]) -> State:
         """Fill in the allocation state. Pods that hold nothing are omitted."""

@@ -3,8 +3,10 @@
 It reads only the daemon's ``/state``, so the result does not depend on why a pod missed the goal, or on what
 the daemon remembers. ``core.state.balance`` defines *imbalance*.
 
-A pod is *movable* if numaplace would spread its replacement (``api.state.Spreading``). The goal's balance
-comes from a replay (``assessment``) of the movable pods, oldest first, while all other pods stay in place.
+A pod is *movable* if it comes back (``core.scheduling.recreation``), and numaplace would spread its
+replacement (``api.state.Spreading``). The goal's balance comes from a replay (``assessment``) of the movable
+pods, oldest first, while all other pods stay in place.
+
 Each advised pod has been deleted and created again in the simulator. So a pod that would return to its NUMA
 node, for example to the only NIC, is never named.
 """
@@ -21,7 +23,7 @@ from numaplace.core.model.names import PodKey, ResourceName, Strategy
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.podresources import PodUse
 from numaplace.core.placement.settings import Headroom
-from numaplace.core.state.balance import Balance, Percents
+from numaplace.core.state.balance import Balance, Percents, has_hole
 from numaplace.core.state.measures import Measures, Shares, imbalance_of, measure, used_shares
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.view import NodeView
@@ -60,7 +62,9 @@ def current_balance(state: State, view: NodeView) -> Balance | None:
         and state.strategies.get(name, state.strategy) == Strategy.LEAST_ALLOCATED
     }
     now = imbalance_of(shares)
-    return Balance(now, {name: max(shares[name].values()) for name in now}, problem=off) if now else None
+    fullest = {name: max(shares[name].values()) for name in now}
+    with_holes = frozenset(name for name in now if has_hole([one for _, one in sorted(shares[name].items())]))
+    return Balance(now, fullest, problem=off, with_holes=with_holes) if now else None
 
 
 def balance_of(state: State, view: NodeView, *, should_stop: Callable[[], bool]) -> Balance | None:
@@ -132,7 +136,7 @@ class _Model:
     ) -> None:
         self._scenario = _scenario(state, spreading, view)
         self._resources, self._should_stop = resources, should_stop
-        keys = set(spreading.pods).difference(_held_in_place(state))
+        keys = set(spreading.pods).difference(state.not_coming_back(spreading.pods), _held_in_place(state))
         self.movable: Mapping[PodKey, Pod] = {
             one.pod.key: self._replacement(one)
             for one in self._scenario.running

@@ -67,6 +67,8 @@ RECOMMENDED = {
     "waiting": [],
     # The pods that have the label which declines the marker.
     "optedOut": [],
+    # The kind of each pod's controller, by the pod's name. The other pods are bare.
+    "controllers": {},
     # The pods that are deleted after all have started.
     "deleted": [],
     # Like ``pods``, but created after those deletions.
@@ -324,6 +326,8 @@ class DescribedNode(VendorServer):
         document["metadata"]["uid"] = f"uid-{next(self._admissions)}"  # As the emulated kubelet numbers them.
         if name in self._description["optedOut"]:
             document["metadata"]["labels"] = {"numaplace.io/inject-marker": "false"}
+        if kind := self._description["controllers"].get(name):
+            document["metadata"]["ownerReferences"] = [{"kind": kind, "uid": "o", "controller": True}]
         for container in document["spec"]["containers"]:
             container["resources"]["requests"] = container["resources"]["limits"]
         return document

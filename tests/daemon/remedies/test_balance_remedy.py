@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from cluster_site import known
 from daemon_site import GPU
 from described_node import assert_remedied, described_node
 from numaplace.core.model.names import MARKER
+from numaplace.core.model.prices import DELETION_PRICE
 
 FINDING = "numa pods-not-spread"
 POD = {"cpu": 1, MARKER: 1}
@@ -17,6 +20,7 @@ SPREAD = {
         "reservedSystemCPUs": "0",
     },
     "config": {"strategy": "least-allocated"},
+    "controllers": {f"db-{number}": "StatefulSet" for number in range(6)},
 }
 
 
@@ -43,6 +47,43 @@ async def test_recreating_the_named_pods(root):
         assert_remedied(FINDING, "recreate these 3 pods", before=before, after=await node.warnings())
         (balance,) = (await node.document("report"))["balance"]
         assert (balance["imbalancePercent"], balance["recreate"]) == ({"cpu": 5.4}, [])
+
+
+async def test_younger_pods_that_would_not_come_back_count_and_stay(root):
+    others = {"job": "Job", "vm": "VirtualMachineInstance", "bare": ""}
+    async with described_node(root, SPREAD, {"controllers": others}) as node:
+        await without_gate(node, dict.fromkeys(("db-0", "db-1", "db-2", *others), POD))
+        assert await named(node) == ["db-2", "db-1", "db-0"]
+        assert (await node.warnings())[FINDING]["detail"].endswith(
+            ": default/db-2, default/db-1, default/db-0"
+        )
+
+
+async def test_fit_and_report_mark_the_pods_that_would_not_come_back(root):
+    pods = {"service": {GPU: 3}, "job": {GPU: 3}, "bare": {GPU: 2}}
+    async with described_node(
+        root, {"pods": pods, "controllers": {"service": "ReplicaSet", "job": "Job"}}
+    ) as node:
+        fit, report = await node.text("fit", f"{GPU}=8"), await node.text("report")
+        assert re.findall(r"default/(\w+) \(.*\)( \*)?", fit) == [
+            ("bare", " *"),
+            ("job", " *"),
+            ("service", ""),
+        ]
+        assert "default/bare * " in report
+        assert all(DELETION_PRICE in " ".join(text.split()) for text in (fit, report))
+        (answer,) = (await node.document("fit", f"{GPU}=8"))["nodes"]
+        assert [one["name"] for one in answer["notComingBack"]] == ["bare", "job"]
+        (split,) = (await node.document("report"))["containers"]
+        lost = {"bare", *(one["name"] for one in split["leaving"])} - {"service"}
+        assert {one["name"] for one in split["notComingBack"]} == lost
+
+
+@pytest.mark.parametrize(("controller", "is_warned"), [("ReplicaSet", False), ("Job", True)])
+async def test_the_event_of_a_split_pod_says_if_the_pod_would_not_come_back(root, controller, is_warned):
+    pods = {"left": {GPU: 3}, "right": {GPU: 3}, "split": {GPU: 2}}
+    async with described_node(root, {"pods": pods, "controllers": {"split": controller}}) as node:
+        assert (DELETION_PRICE in await node.split_event("split")) == is_warned
 
 
 async def test_pods_that_have_all_opted_out_cause_no_warning(root):

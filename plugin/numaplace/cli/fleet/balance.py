@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from numaplace.cli.fleet.daemons import Fleet, FleetNode, problems_text
+from numaplace.cli.output.cause import names_document
 from numaplace.cli.output.table import NOTHING, filled, render_table
 from numaplace.core.state.balance import Balance, Percents
 from numaplace.simulate.rebalancing import OUT_OF_TIME, balance_of, current_balance
@@ -55,7 +56,7 @@ class Balances:
                 "imbalancePercent": _rounded(one.now),
                 "goalImbalancePercent": _rounded(one.goal),
                 "imbalanceAfterPercent": _rounded(one.after),
-                "recreate": [{"namespace": namespace, "name": pod} for namespace, pod in one.pods],
+                "recreate": names_document(one.pods),
                 "problem": one.problem,
             }
             for name, one in self._nodes.items()

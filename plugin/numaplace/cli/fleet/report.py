@@ -22,9 +22,9 @@ from numaplace.cli.fleet.advice import Advice, advise, claim_doubts
 from numaplace.cli.fleet.balance import Balances
 from numaplace.cli.fleet.daemons import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.fleet.figures import FleetFigures
-from numaplace.cli.fleet.fit.command import caveat_lines, pods_text
+from numaplace.cli.fleet.fit.command import caveat_lines, lost_legend, pods_text, star
 from numaplace.cli.fleet.unknowns import Unknowns
-from numaplace.cli.output.cause import pods_document
+from numaplace.cli.output.cause import names_document, pods_document
 from numaplace.cli.output.measures import GPU_HEADINGS, gpus_document, gpus_text
 from numaplace.cli.output.table import NOTHING, filled, render_table
 from numaplace.core.explain.evictions import held_by
@@ -65,7 +65,8 @@ class Case:
     """A split container, and the ``advice`` for recreating its pod (``cli.fleet.advice``).
 
     ``held`` has the resources of each pod that must be evicted first. ``needs_own_room`` is true if the new
-    pod can be aligned only after the old pod has released its resources.
+    pod can be aligned only after the old pod has released its resources. ``lost`` has those of all these
+    pods that may not come back.
     """
 
     node: str
@@ -75,6 +76,7 @@ class Case:
     advice: Advice
     held: Mapping[PodKey, Amounts]
     needs_own_room: bool
+    lost: Sequence[PodKey]
 
     @property
     def caveats(self) -> list[str]:
@@ -137,7 +139,8 @@ def main(argv: Sequence[str], console: Console) -> int:
         text = _table(cases, now_seconds=time.time(), colour=console.colour) if cases else ""
         containers, nodes = counted(len(cases), "container"), counted(responded, "node")
         summary = f"{containers} on more NUMA nodes than needed, on {nodes}."
-        parts = [text, summary] if figures.is_known(figures.split) else []
+        legend = lost_legend() if any(case.lost for case in cases) else ""
+        parts = [text, legend, summary] if figures.is_known(figures.split) else []
         if faulty:
             parts += [_gpu_table(faulty, colour=console.colour), gpus_text([one for _, one in teams])]
         caveats = caveat_lines((case.node, caveat) for case in cases for caveat in case.caveats)
@@ -169,7 +172,8 @@ def _cases(node: FleetNode) -> Iterator[Case]:
         if needs_own_room and found.pod.key in replicas and not advice.doubts:
             advice = replace(advice, doubts=(REPLICA_DOUBT,))
         held = held_by(snapshot, advice.room.leaving)
-        yield Case(node.name, found, amounts, created[found.pod.key], advice, held, needs_own_room)
+        lost = node.state.not_coming_back((found.pod.key, *held))
+        yield Case(node.name, found, amounts, created[found.pod.key], advice, held, needs_own_room, lost)
 
 
 def _needs_own_room(view: NodeView, amounts: Amounts, *, room: Room) -> bool:
@@ -212,7 +216,7 @@ def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequen
 
 def _remedy(case: Case) -> str:
     restart = "none, but a restart may not help" if case.advice.doubts else "none: a restart is enough"
-    return case.advice.room.problem or pods_text(case.held, case.amounts) or restart
+    return case.advice.room.problem or pods_text(case.held, case.amounts, lost=case.lost) or restart
 
 
 def _document(case: Case) -> dict[str, Any]:
@@ -228,6 +232,7 @@ def _document(case: Case) -> dict[str, Any]:
         "podCreated": created if case.created_seconds else None,
         "couldBeOn": list(nodes_of(room.mask)),
         "leaving": pods_document(case.held),
+        "notComingBack": names_document(case.lost),
         "problem": room.problem,
         "unplacedResources": list(case.advice.unplaced),
         "caveats": case.caveats,
@@ -238,7 +243,7 @@ def _table(cases: Sequence[Case], *, now_seconds: float, colour: bool) -> str:
     rows = [
         (
             case.node,
-            "/".join(case.found.pod.key),
+            "/".join(case.found.pod.key) + star(case.found.pod.key, case.lost),
             case.found.container.name,
             ranges(nodes_of(case.found.mask)),
             str(case.found.needed),

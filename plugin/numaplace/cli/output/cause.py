@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from numaplace.core.explain.cause import Cause
@@ -52,6 +52,10 @@ def _need_document(need: Need) -> dict[str, Any]:
         "fitsOn": None if need.fits is None else [list(nodes_of(mask)) for mask in need.fits],
         "free": [{"numa": list(nodes_of(mask)), "amount": amount} for mask, amount in need.free.items()],
     }
+
+
+def names_document(pods: Iterable[PodKey]) -> list[dict[str, str]]:
+    return [{"namespace": namespace, "name": name} for namespace, name in pods]
 
 
 def pods_document(held: Mapping[PodKey, Amounts]) -> list[dict[str, Any]]:

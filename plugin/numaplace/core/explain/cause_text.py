@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from numaplace.core.explain.cause import Cause, MemoryTie
 from numaplace.core.model.mask import width
 from numaplace.core.model.names import CPU, MEMORY, PodKey
-from numaplace.core.model.prices import KUBELET_STEPS, SLOW_ADMISSIONS
+from numaplace.core.model.prices import DELETION_PRICE, KUBELET_STEPS, SLOW_ADMISSIONS
 from numaplace.core.model.quantity import quantity_text
 from numaplace.core.model.scope_advice import pod_scope_advice
 from numaplace.core.prediction.rejection import Rejection, clause, free_text, init_containers_text, numa_text
@@ -126,6 +126,7 @@ def _changes(cause: Cause, *, private: bool) -> Iterator[str]:
         yield f"It would be admitted without {init_containers_text(cause.without_init)}."
     if cause.evict:
         yield f"It would be admitted without {_pods(cause.evict, cause, private=private)}."
+        yield f"{DELETION_PRICE}."
     if cause.too_large:
         yield "Evicting pods would not help."
 

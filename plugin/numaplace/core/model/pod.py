@@ -94,6 +94,7 @@ class Pod:
     - ``created_seconds`` is Unix time, or 0 if it is not known.
     - ``privileged`` names the privileged containers.
     - ``declines_marker`` says that the pod has the label ``OPT_OUT`` (``core.model.marker``).
+    - ``comes_back`` says that the pod can be deleted without loss (``core.scheduling.recreation``).
     - ``qos`` is computed once from the containers' CPU and memory, because the managers read it for each
       container. It ignores pod-level resources.
     - ``pod_level_qos`` is the class that those resources give the pod. It is known only for a manifest.
@@ -125,6 +126,7 @@ class Pod:
     started_seconds: int = field(default=0, compare=False)
     belongs_to_node: bool = field(default=False, compare=False)
     declines_marker: bool = field(default=False, compare=False)
+    comes_back: bool = field(default=False, compare=False)
     is_replica: bool = field(default=False, compare=False)
     is_packed: bool = field(default=False, compare=False)
     batch_scheduler: str | None = field(default=None, compare=False)

@@ -18,6 +18,11 @@ MARKER_PRICE = (
     "a reboot without a drain"
 )
 
+DELETION_PRICE = "A deleted bare pod does not come back, and a Job's pod or a virtual machine loses its work"
+"""For advice to recreate or evict pods that may not *come back* (``core.scheduling.recreation``)."""
+
+DELETION_PAGE = "docs/production.md#before-you-delete-a-pod"
+
 EXCLUSIVE_PRICE = (
     "other containers lose the exclusive CPUs, and containers start unpinned while the daemon is down: "
     "docs/nri.md#limits"

@@ -6,8 +6,9 @@ percentage points (``measures.Measures.imbalance``). ``simulate.rebalancing`` co
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from statistics import median_low
 
 from numaplace.core.model.names import CPU, PodKey, ResourceName
 
@@ -25,6 +26,9 @@ That finds small pods: eight pods with 2 CPUs on one of two NUMA nodes with 64 C
 Deletions alone seldom leave a node in either state (``tests/simulate/test_healthy_histories.py``).
 """
 
+HOLE_SHARE = 0.25
+"""The least depth of a hole (``has_hole``), as a share of the imbalance."""
+
 Percents = Mapping[ResourceName, float]
 
 
@@ -36,6 +40,7 @@ class Balance:
     - ``goal`` is the imbalance if the goal had placed these pods. It is empty if that is unknown.
     - ``after`` is the imbalance once ``pods`` have been recreated, one at a time and in this order.
     - ``problem`` is a clause that says why ``goal`` is unknown, or why new pods would not be spread now.
+    - ``with_holes`` are the resources that get no warning, because ended pods explain them (``has_hole``).
     """
 
     now: Percents
@@ -44,23 +49,37 @@ class Balance:
     after: Percents = field(default_factory=dict)
     pods: tuple[PodKey, ...] = ()
     problem: str = ""
+    with_holes: frozenset[ResourceName] = frozenset()
 
     @property
     def may_be_far(self) -> bool:
         """Whether ``far`` could name a resource after a replay."""
         least = {name: min(_far_points(name), LOPSIDED_SHARE * one) for name, one in self.fullest.items()}
-        return any(gap >= least[name] for name, gap in self.now.items())
+        return any(gap >= least[name] for name, gap in self.now.items() if name not in self.with_holes)
 
     @property
     def far(self) -> tuple[ResourceName, ...]:
         """The resources that are worth a warning. Only a gain that the named pods achieve counts."""
-        gains = {name: self.now[name] - max(goal, self.after[name]) for name, goal in self.goal.items()}
+        names = (name for name in self.goal if name not in self.with_holes)
+        gains = {name: self.now[name] - max(self.goal[name], self.after[name]) for name in names}
         return tuple(
             name
             for name, gain in gains.items()
             if (len(self.pods) >= FAR_PODS and gain >= _far_points(name))
             or (len(self.pods) >= LOPSIDED_PODS and gain >= LOPSIDED_SHARE * self.fullest[name])
         )
+
+
+def has_hole(shares: Sequence[float]) -> bool:
+    """Return whether one of many NUMA nodes is much emptier than a later one, and the pods are not piled up.
+
+    ``shares`` are in the order of the NUMA nodes. Pods that miss the goal fill them in that order, as in
+    100 + 100 + 40 + 0. Pods that end leave holes anywhere, as in 90 + 10 + 100 + 90, and new pods fill those.
+    With more than two NUMA nodes, a healthy node that runs Jobs often has a hole.
+    """
+    is_piled = shares[-1] == 0 or median_low(shares) == 0
+    depth = max(max(shares[number:]) - share for number, share in enumerate(shares))
+    return len(shares) > 2 and not is_piled and depth > HOLE_SHARE * (max(shares) - min(shares))
 
 
 def _far_points(resource: ResourceName) -> int:

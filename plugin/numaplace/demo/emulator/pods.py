@@ -57,6 +57,8 @@ def _marshalled(record: PodRecord) -> bytes:
         ),
         status=pb.PodStatus(phase="Running" if record.active else "Failed"),
     )
+    if spec.controller_kind:
+        pod.metadata.owner_references.add(kind=spec.controller_kind, controller=True)
     return pod.SerializeToString(deterministic=True)
 
 

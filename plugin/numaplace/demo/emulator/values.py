@@ -63,7 +63,7 @@ class PodSpec:
     """One pod. Init containers, sidecars among them, are admitted before the containers.
 
     Set ``uid`` if the pod also exists at an API server, and so has a UID already. If ``uid`` is empty, the
-    emulator generates a UID.
+    emulator generates a UID. ``controller_kind`` is the kind of the pod's controller, if it has one.
     """
 
     namespace: str
@@ -72,6 +72,7 @@ class PodSpec:
     init_containers: tuple[ContainerSpec, ...] = ()
     annotations: Mapping[str, str] = field(default_factory=dict)
     uid: str = ""
+    controller_kind: str = ""
 
     @property
     def key(self) -> PodKey:

@@ -15,7 +15,9 @@ from numaplace.simulate.rebalancing import balance_of
 
 
 def database(name):
-    return pod(name, containers=(ContainerSpec("main", {}, cpus=1, memory_bytes=1 << 30),))
+    """The kubelet's Pods API is the only source of the controller. ``db-5``, the youngest pod, is a Job's."""
+    containers = (ContainerSpec("main", {}, cpus=1, memory_bytes=1 << 30),)
+    return pod(name, containers=containers, controller_kind="Job" if name == "db-5" else "StatefulSet")
 
 
 async def balance(served):
@@ -36,6 +38,7 @@ async def test_recreating_the_named_pods_spreads_a_node_that_was_packed(root, me
         async with node.serving("exclusive", nri=nri, strategy="least-allocated") as served:
             before = await until(lambda: balance(served))
             assert (before.far, len(before.pods), before.after) == (("cpu",), 3, {"cpu": 0})
+            assert ("default", "db-5") not in before.pods
             for _, name in before.pods:
                 await node.runtime.stop_pod(f"sandbox-{name}")
                 await node.runtime.remove_container(node.made(name, "main").id)

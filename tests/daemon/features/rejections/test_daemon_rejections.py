@@ -16,6 +16,7 @@ from daemon_site import GPU, SOURCES, http_anywhere, pod, until
 from numaplace.adapters.apiserver.objects import read_pod
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
+from numaplace.core.model.prices import DELETION_PRICE
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.daemon.apiserver.node_resources import FRESH_SECONDS
 from numaplace.daemon.features.rejections.reporter import OWNER_BURST
@@ -92,7 +93,7 @@ async def test_the_event_has_the_cause_without_other_namespaces(root, api):
             " cpu (1) fits on NUMA 0 or 1, memory (1Gi) fits on NUMA 0 or 1."
             " The policy single-numa-node needs it on one NUMA node."
             f" It would be admitted with {GPU}: 1 for container main."
-            " It would be admitted without 1 pod of another namespace."
+            f" It would be admitted without 1 pod of another namespace. {DELETION_PRICE}."
         )
         assert [event["type"] for event in api.events.values()] == ["Warning"]
         assert served.count("numaplace_rejections_total", reason=AFFINITY, result="explained") == 1
@@ -108,7 +109,7 @@ async def test_a_denial_has_the_cause_without_other_namespaces(root, monkeypatch
         await served.node.services.probe.read()
         await served.listed(2)
         denial = (await turn(served, spec("p", 2)))["cause"]
-        assert denial.endswith("It would be admitted without 1 pod of another namespace.")
+        assert denial.endswith(f"It would be admitted without 1 pod of another namespace. {DELETION_PRICE}.")
         assert "secret" not in denial
 
 

@@ -30,6 +30,8 @@ from numaplace.core.model.pod import (
     parse_amounts,
 )
 from numaplace.core.model.pod_size import MAX_AMOUNTS, MAX_CONTAINERS, SpecBudget, is_oversized, size_bytes
+from numaplace.core.scheduling.choice import REPLICA_LABELS
+from numaplace.core.scheduling.recreation import comes_back
 from numaplace.util.slices import at_once
 
 _ENDED = ("Succeeded", "Failed")
@@ -113,6 +115,11 @@ def _pod_of(raw: bytes) -> Pod | None:
             overhead=parse_amounts(_texts(spec.overhead)),
             annotations=our_annotations(meta.annotations),
             declines_marker=is_declining(meta.labels.get(INJECT_LABEL)),
+            comes_back=comes_back(
+                next((owner.kind for owner in meta.owner_references if owner.controller), ""),
+                restart_policy=spec.restart_policy,
+                labels={key: meta.labels.get(key) for key in REPLICA_LABELS},
+            ),
             created_seconds=meta.creation_timestamp.seconds,
             # Record only that the pod has claims. The status that the kubelet serves lacks the claims' names,
             # and only the API server knows their devices.

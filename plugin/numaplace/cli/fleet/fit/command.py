@@ -15,8 +15,14 @@ from numaplace.api.state import DRA
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet.advice import advise
 from numaplace.cli.fleet.daemons import Fleet, FleetNode, add_fleet_options, read_fleet
-from numaplace.cli.output.cause import MOST_ADVISED_NODES, cause_document, cause_lines, pods_document
-from numaplace.cli.output.table import GREEN, NOTHING, amount, paint, render_table
+from numaplace.cli.output.cause import (
+    MOST_ADVISED_NODES,
+    cause_document,
+    cause_lines,
+    names_document,
+    pods_document,
+)
+from numaplace.cli.output.table import GREEN, NOTHING, amount, filled, paint, render_table
 from numaplace.core.explain.cause import Cause
 from numaplace.core.explain.evictions import held_by
 from numaplace.core.explain.room import Room, rejection_cause
@@ -30,9 +36,11 @@ from numaplace.core.model.names import (
     is_extended_resource,
     is_memory,
 )
+from numaplace.core.model.prices import DELETION_PAGE, DELETION_PRICE
 from numaplace.core.model.quantity import ALLOWED_QUANTITY, parse_quantity, quantity_text
 from numaplace.core.model.ranges import ranges
 from numaplace.util.errors import InputError
+from numaplace.util.manual import with_installed_paths
 
 if TYPE_CHECKING:
     from numaplace.cli.fleet.fit.drain import Drain, NoDrain
@@ -45,14 +53,15 @@ class Answer:
     """Whether one node can align the request.
 
     ``room`` has the NUMA nodes that would hold the request, and the pods that must be evicted first. ``held``
-    has the resources of each of those pods. ``caveats`` are phrases for warnings. If no eviction helps,
-    ``cause`` may explain why the kubelet would reject the pod.
+    has the resources of each of those pods, and ``lost`` has those pods that may not come back. ``caveats``
+    are phrases for warnings. If no eviction helps, ``cause`` may say why the kubelet would reject the pod.
     """
 
     name: str
     room: Room
     held: Mapping[PodKey, Amounts]
     caveats: tuple[str, ...] = ()
+    lost: Sequence[PodKey] = ()
     cause: Cause | None = None
 
     @property
@@ -179,7 +188,8 @@ def _answer(node: FleetNode, request: Amounts) -> Answer:
     advice = advise(node.state, node.view, request=request)
     room, without_dra = advice.room, (feature.why for feature in node.state.off if feature.part == DRA)
     caveats = tuple(filter(None, (*without_dra, *advice.doubts, room.alternative)))
-    return Answer(node.name, room, held_by(node.view.snapshot, room.leaving), caveats)
+    held = held_by(node.view.snapshot, room.leaving)
+    return Answer(node.name, room, held, caveats, node.state.not_coming_back(held))
 
 
 def _drain(
@@ -201,12 +211,24 @@ def _drain(
     return plan_drain(nodes, listing, request=request, in_the_way=in_the_way)
 
 
-def pods_text(held: Mapping[PodKey, Amounts], names: Collection[ResourceName]) -> str:
+def pods_text(
+    held: Mapping[PodKey, Amounts], names: Collection[ResourceName], *, lost: Collection[PodKey]
+) -> str:
     """Return ``default/train-7 (2 nvidia.com/gpu)`` for each pod, with only the resources in ``names``."""
     return "\n".join(
         f"{'/'.join(key)} ({_amounts_text({name: has[name] for name in names if has.get(name)})})"
+        + star(key, lost)
         for key, has in held.items()
     )
+
+
+def star(key: PodKey, lost: Collection[PodKey]) -> str:
+    """Return the mark that ``lost_legend`` explains, if the pod may not come back."""
+    return " *" if key in lost else ""
+
+
+def lost_legend() -> str:
+    return filled(with_installed_paths(f"* Not known to come back. {DELETION_PRICE} ({DELETION_PAGE})."))
 
 
 def _amounts_text(amounts: Amounts) -> str:
@@ -220,6 +242,7 @@ def _document(answer: Answer) -> dict[str, Any]:
         "aligns": answer.aligns,
         "numaNodes": list(nodes_of(room.mask)),
         "leaving": pods_document(answer.held),
+        "notComingBack": names_document(answer.lost),
         "problem": room.problem,
         "cause": None if answer.cause is None else cause_document(answer.cause),
         "uncounted": list(room.uncounted),
@@ -233,7 +256,7 @@ def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
             answer.name,
             paint(answer.aligns, GREEN, colour=colour and answer.aligns == NOW),
             ranges(nodes_of(answer.room.mask)) or NOTHING,
-            answer.room.problem or pods_text(answer.held, request) or NOTHING,
+            answer.room.problem or pods_text(answer.held, request, lost=answer.lost) or NOTHING,
         )
         for answer in answers
     ]
@@ -252,7 +275,8 @@ def _text(answers: Sequence[Answer], request: Amounts, *, colour: bool) -> str:
         if answer.cause is not None:
             causes.setdefault(" ".join(cause_lines(answer.cause)), []).append(answer.name)
     lines += [f"On {_nodes_text(nodes)}: {text}" for text, nodes in causes.items()]
-    return "\n\n".join((table, "\n".join(lines)))
+    legend = [lost_legend()] if any(answer.lost for answer in answers) else []
+    return "\n\n".join((table, *legend, "\n".join(lines)))
 
 
 def caveat_lines(caveats: Iterable[tuple[str, str]]) -> list[str]:

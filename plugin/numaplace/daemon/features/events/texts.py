@@ -15,6 +15,7 @@ from numaplace.core.model.mask import union_of, width
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pod import Pod, PodOverride
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse, ids_by_resource
+from numaplace.core.model.prices import DELETION_PRICE
 from numaplace.core.model.text import listed
 from numaplace.core.placement.pairs import Pair
 from numaplace.core.placement.reasons import Placement
@@ -120,7 +121,7 @@ def notes_of(
             reason = SPLIT
             extent = f"on {width(split.mask)} NUMA nodes, but needs only {split.needed}"
             cause = split_text(split, snapshot, ours=ours, claimed=claimed, view=view)
-            sentences = [extent, cause, *sentences]
+            sentences = [extent, cause, *[DELETION_PRICE] * (not spec.comes_back), *sentences]
         yield Note(
             namespace=use.namespace,
             pod=use.name,
