@@ -103,6 +103,18 @@ def creation(name, wanted):
     return {"create": {"name": name, "containers": [{"name": "main", **amounts}]}}
 
 
+def judge_devices(machine, wanted, taken):
+    """The devices stay together unless that leaves them no CPU, and get the free CPUs of their sockets."""
+    nodes = {node for node in machine.nodes if taken[node][machine.device]}
+    sets = machine.holding({machine.device: wanted[machine.device]})
+    if len(nodes) > len(sets[0]):
+        assert not any(machine.free[node]["cpu"] for one in sets if len(one) == len(sets[0]) for node in one)
+        assert sum(taken[node]["cpu"] for node in nodes) == wanted["cpu"]
+    near = [node for node in machine.nodes if machine.socket[node] in {machine.socket[one] for one in nodes}]
+    free = sum(machine.free[node]["cpu"] for node in near)
+    assert sum(taken[node]["cpu"] for node in near) == min(free, wanted["cpu"])
+
+
 def judge(machine, wanted, container, memory):
     """Check one pod. Return whether it had an aligned place."""
     counted = {name: n for name, n in wanted.items() if memory or name not in ("memory", PAGES)}
@@ -118,6 +130,9 @@ def judge(machine, wanted, container, memory):
     if machine.has_aligned_place(counted):
         assert len(used) == len(holding[0])
         return True
+    if machine.device in wanted:
+        judge_devices(machine, wanted, machine.taken(container))
+        return False
     least = min(map(machine.extent, holding))
     assert machine.extent(used) == least
     best = [nodes for nodes in holding if machine.extent(nodes) == least]
@@ -128,7 +143,7 @@ def judge(machine, wanted, container, memory):
 
 @pytest.mark.parametrize("memory", [False, "prefer", True])
 @in_chunks(40, size=20, least=10)
-def test_a_pod_gets_the_fewest_numa_nodes_and_then_sockets(seeds, memory):
+def test_a_pod_gets_its_devices_together_or_else_the_fewest_numa_nodes(seeds, memory):
     seen = Counter()
     for seed in seeds:
         rng = Random(seed)
@@ -160,7 +175,7 @@ def test_a_pod_gets_the_fewest_numa_nodes_and_then_sockets(seeds, memory):
     assert min(seen[True], seen[False]) >= len(seeds) / 2
 
 
-def last_container(steps, *, memory="prefer", gpus=()):
+def last_container(steps, *, memory="prefer", gpus=(), **placement):
     """Play the steps under pack on two sockets, each with two NUMA nodes of 32 CPUs and 128 GiB."""
     node = {
         "numaNodes": [{"id": n, "cpus": f"{32 * n}-{32 * n + 31}", "memory": "128Gi"} for n in range(4)],
@@ -169,11 +184,10 @@ def last_container(steps, *, memory="prefer", gpus=()):
         "devices": [{"resource": GPU, "numa": n, "ids": [f"{n}.{k}"]} for k, n in enumerate(gpus)],
     }
     nri = {"mode": "exclusive", "reservedCPUs": "0", "memory": memory}
-    steps = [creation(f"p{number}", wanted) for number, wanted in enumerate(steps)]
-    scenario = parse(
-        {"node": node, "placement": {"goal": "pack", "scope": "pod", "nri": nri}, "steps": steps}
-    )
-    return step_document(simulate(scenario).steps[-1])["containers"][0]
+    steps = [one if "create" in one else creation(f"p{number}", one) for number, one in enumerate(steps)]
+    placement = {"goal": "pack", "scope": "pod", "nri": nri} | placement
+    scenario = parse({"node": node, "placement": placement, "steps": steps})
+    return step_document(simulate(scenario).steps[-1])["containers"][-1]
 
 
 @pytest.mark.parametrize("memory", [False, "prefer", True])
@@ -200,7 +214,66 @@ def test_memory_spills_within_the_socket_of_its_gpu(memory):
     assert (last["cpus"], last["memory"][0]["numa"]) == ("96-99", [2, 3])
 
 
-def test_gpus_are_divided_if_that_saves_the_pod_a_numa_node():
+def test_gpus_without_local_cpus_are_divided_if_that_keeps_the_pod_on_one_socket():
     steps = [{"cpu": 31, "memory": 1}, {"cpu": 48, "memory": 1, GPU: 2}]
     last = last_container(steps, gpus=[0, 0, 2, 3])
     assert (last["cpus"], last["devices"][GPU]["numa"]) == ("64-87,96-119", [2, 3])
+
+
+@pytest.mark.parametrize(
+    ("used", "wanted", "expected"),
+    [
+        pytest.param(23, 48, "24-71", id="some local CPUs"),
+        pytest.param(31, 32, "32-63", id="CPUs on the socket"),
+    ],
+)
+def test_other_gpus_stay_together(used, wanted, expected):
+    last = last_container(
+        [{"cpu": used, "memory": 1}, {"cpu": wanted, "memory": 1, GPU: 2}], gpus=[0, 0, 2, 3]
+    )
+    assert (last["cpus"], last["devices"][GPU]["numa"]) == (expected, [0])
+
+
+def test_the_free_cpus_of_the_gpus_socket_come_before_fewer_numa_nodes():
+    steps = [{"cpu": 29, "memory": 1}, {"cpu": 32, "memory": 1}, {"cpu": 8, "memory": 1, GPU: 1}]
+    assert last_container(steps, gpus=[1])["cpus"] == "30-31,64-69"
+
+
+def test_a_gpu_goes_to_the_socket_that_has_its_bound_memory():
+    """Socket 0 has no memory left. NUMA node 3 has only two free CPUs, but its socket has more."""
+    full = [{"cpu": 2, "memory": 121}] * 2
+    steps = [*full, {"cpu": 20, "memory": 1}, {"cpu": 30, "memory": 1}, {"cpu": 4, "memory": 8, GPU: 1}]
+    last = last_container(steps, memory=True, gpus=[0, 3])
+    assert (last["devices"][GPU]["numa"], last["memory"][0]["numa"]) == ([3], [2, 3])
+
+
+def with_init(init, *containers):
+    def named(prefix, requests):
+        return [{"name": f"{prefix}{n}", "memory": "1Gi", **one} for n, one in enumerate(requests)]
+
+    return {
+        "create": {"name": "last", "initContainers": named("i", init), "containers": named("c", containers)}
+    }
+
+
+@pytest.mark.parametrize("policy", ["best-effort", "single-numa-node"])
+@pytest.mark.parametrize("memory", [False, "prefer", True])
+@pytest.mark.parametrize(
+    ("pod", "expected"),
+    [
+        pytest.param(with_init([{"cpu": 1}], {"cpu": 8}), "32-39", id="database"),
+        pytest.param(with_init([{"cpu": 1}], {"cpu": 8, GPU: 1}), "32-39", id="GPU job"),
+        pytest.param(with_init([{"cpu": "500m", GPU: 1}], {"cpu": 2, GPU: 2}), "32-33", id="GPU in both"),
+        pytest.param(with_init([{"cpu": 1}, {"cpu": 2}], {"cpu": 8}), "32-39", id="two init containers"),
+        pytest.param(with_init([{"cpu": 4}], {"cpu": 2}, {"cpu": 8}), "34-41", id="two heirs"),
+        pytest.param(
+            with_init([{"cpu": 1}], {"cpu": 30}, {"cpu": 30}), "64-93", id="a pod of two NUMA nodes"
+        ),
+        pytest.param(with_init([{"cpu": 1}], {"cpu": 4}), "27-30", id="room beside the init container"),
+    ],
+)
+def test_an_init_container_does_not_split_its_pod(pod, expected, memory, policy):
+    """NUMA node 0 is the fullest, and has five free CPUs and a GPU."""
+    steps = [{"cpu": 26, "memory": 1}, pod]
+    last = last_container(steps, memory=memory, gpus=[0, 1, 1], scope="container", policy=policy)
+    assert (last["cpus"], last["preferred"]) == (expected, True)

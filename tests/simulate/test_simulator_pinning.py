@@ -90,6 +90,10 @@ def compare_with_the_kep(document, has_groups):
             break
         if any(one["devices"] and not one["preferred"] for one in theirs["containers"]):
             break  # numaplace plans again with the devices that the pod got
+        is_split = any(not one["preferred"] or len(one["affinity"] or ()) > 1 for one in theirs["containers"])
+        mine, other = ([one["candidates"] for one in side["containers"]] for side in (ours, theirs))
+        if is_split and ours["pod"] in with_init_container(document) and mine != other:
+            break  # numaplace lets no init container split its pod
         for mine, other in zip(ours["containers"], theirs["containers"], strict=True):
             if has_groups and not (other["preferred"] and len(other["affinity"]) == 1):
                 return equal

@@ -42,11 +42,6 @@ def test_the_cpus_that_always_stay_shared(settings, always_shared):
     )
 
 
-def test_whole_cores_come_before_isolated_threads():
-    node = limited(HostLimits(isolated=frozenset({3, 5, 6, 7})), cpu_options={"full-pcpus-only": "true"})
-    assert plan(node, EMPTY, pod("a", cpu=2)).containers["main"].holding.cpus == {6, 7}
-
-
 @pytest.mark.parametrize(("sizes", "nodes"), [({0: 8, 1: 8, 2: 99}, (0,)), ({1: 8, 2: 99}, (1,))])
 def test_memory_comes_from_numa_nodes_with_cpus(sizes, nodes):
     node = allocator_for(

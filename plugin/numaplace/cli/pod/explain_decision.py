@@ -25,8 +25,9 @@ WITHOUT_CPUS = (
     "Unlike KEP-6007, numaplace steers to no NUMA node without CPUs: its memory is slow, or belongs to a GPU."
 )
 FEWEST = (
-    "No place is aligned. Unlike the Topology Manager, numaplace takes the fewest NUMA nodes that have\n"
-    "room, and then the fewest sockets. Memory that is not bound only breaks ties."
+    "No place is aligned. Unlike the Topology Manager, numaplace keeps the devices together, and takes the\n"
+    "CPUs nearest to them. Then it takes the fewest NUMA nodes that have room, and the fewest sockets.\n"
+    "Memory that is not bound only breaks ties."
 )
 
 _WINS = {

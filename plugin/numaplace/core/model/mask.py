@@ -5,7 +5,7 @@ Follows kubelet ``pkg/kubelet/cm/topologymanager/bitmask``.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import combinations
 
 from numaplace.util.errors import InputError
@@ -75,3 +75,16 @@ def masks_by_width(nodes: Iterable[int], *, smallest: int = 1) -> Iterator[int]:
     for size in range(smallest, len(ids) + 1):
         for chosen in combinations(ids, size):
             yield mask_of(chosen)
+
+
+def narrowest(mask: int, nodes: int, holds: Callable[[int], object]) -> list[int]:
+    """Return the narrowest sets of ``mask`` and some of ``nodes`` that hold a request, in ascending order.
+
+    The work doubles with each of the ``nodes``, so the caller must limit their number.
+    """
+    bits = [1 << node for node in nodes_of(nodes & ~mask)]
+    for count in range(len(bits) + 1):
+        sets = (mask | sum(added) for added in combinations(bits, count))
+        if found := sorted(one for one in sets if one and holds(one)):
+            return found
+    return []

@@ -25,7 +25,7 @@ from numaplace.core.managers.cpu.topology import CpuTopology
 from numaplace.core.managers.memory.machine import MachineMemory, machine_memory
 from numaplace.core.managers.memory.policies import MemoryPolicy, NoneMemoryPolicy
 from numaplace.core.managers.memory.static import NriMemoryPolicy
-from numaplace.core.model.mask import mask_of
+from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.names import MEMORY, Amounts
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.topology import NumaTopology
@@ -82,7 +82,7 @@ class Allocator:
     ``usable_bits`` are the CPUs that pods can run on. ``shared_bits`` is the shared pool while no container
     has exclusive CPUs. ``kept_bits`` are CPUs of that pool that are never assigned. ``all_mems`` lists all
     NUMA nodes. It becomes the ``cpuset.mems`` of a container whose memory is no longer limited to some of
-    them.
+    them. ``isolated_bits`` are those of ``HostLimits``.
     """
 
     topology: NumaTopology
@@ -92,6 +92,7 @@ class Allocator:
     usable_bits: int
     shared_bits: int
     kept_bits: int
+    isolated_bits: int
     gpu_memory_nodes: tuple[int, ...]
     all_mems: str
 
@@ -112,6 +113,26 @@ class Allocator:
     def mask_of_cpus(self, bits: int) -> int:
         """Return the mask of these CPUs' NUMA nodes."""
         return mask_of(node for node, cpus in self.cpu.topology.numa.items() if cpus & bits)
+
+    def on_sockets_of(self, mask: int) -> int:
+        """Return these NUMA nodes, and the others of their sockets."""
+        return mask | self.mask_of_cpus(self.cpu.topology.bits_in_sockets_of(nodes_of(mask)))
+
+    def remoteness(self, mask: int, node: int) -> tuple[int, ...]:
+        """Return a key that sorts the mask's NUMA nodes first, then their sockets', and then by distance.
+
+        The distances alone would not do, because those of a virtual machine are often all equal.
+        """
+        sockets_of, nodes = self.cpu.topology.sockets_of, nodes_of(mask)
+        distance = min(self.topology.distance(one, node) for one in nodes)
+        return node not in nodes, sockets_of([node]).isdisjoint(sockets_of(nodes)), distance
+
+    def usable_of(self, bits: int) -> int:
+        """Return the assignable CPUs of ``bits``. Under ``full-pcpus-only``, those are whole cores."""
+        topology = self.cpu.topology
+        if self.cpu.options.full_pcpus_only:
+            return bits & ~topology.bits_of_cores_of(topology.all_bits & ~bits)
+        return bits
 
     def mems(self, nodes: Collection[int]) -> str:
         """Return ``cpuset.mems`` for memory on these NUMA nodes; empty without any."""
@@ -157,6 +178,7 @@ def allocator_for(
         usable_bits=usable,
         shared_bits=pool,
         kept_bits=_kept(policy, pool, settings.shared_min),
+        isolated_bits=bits_of(limits.isolated),
         gpu_memory_nodes=limits.gpu_memory_nodes,
         all_mems=ranges(memory.nodes),
     )
@@ -196,7 +218,10 @@ def _cpu_policy(
 
 @dataclass(frozen=True, slots=True)
 class _IsolatedFirst(StaticCpuPolicy):
-    """Prefers isolated CPUs if there are enough for the request, because the shared pool cannot use them."""
+    """Prefers isolated CPUs if there are enough for the request, because the shared pool cannot use them.
+
+    The module ``isolated`` withholds them from containers that would suffer on them.
+    """
 
     isolated_bits: int
 

@@ -117,8 +117,13 @@ class PlannedDevices(DeviceProvider):
         Later pods that get those devices will need the CPUs of these NUMA nodes.
         """
         known = {**self._requested, **self._fixed}
-        names = leading_resources(known, {name: one.kind for name, one in known.items()})
-        return mask_of({node for name in names for one in known[name].devices.values() for node in one.nodes})
+        devices = (one for name in self.leading(known) for one in known[name].devices.values())
+        return mask_of({node for one in devices for node in one.nodes})
+
+    def leading(self, names: Collection[ResourceName]) -> Collection[ResourceName]:
+        """Return the leading resources among these of the pod."""
+        known = {**self._requested, **self._fixed}
+        return leading_resources(names, {name: known[name].kind for name in names})
 
     def leaders(self, container: Container) -> Counter[int]:
         """Count the container's leading devices by NUMA node.
@@ -131,8 +136,7 @@ class PlannedDevices(DeviceProvider):
             for name, ids in self._by_container.get(container.name, {}).items()
             if name in known
         }
-        located = [name for name in counts if counts[name]]
-        names = leading_resources(located, {name: known[name].kind for name in located})
+        names = self.leading([name for name in counts if counts[name]])
         return sum((counts[name] for name in names), Counter())
 
     def has_located(self, container: Container) -> bool:
@@ -158,7 +162,7 @@ class PlannedDevices(DeviceProvider):
         """Return the pod's hints. Unlike in the kubelet, the pod may hold just a part of its request."""
         hints = dict(super().pod_hints(pod))
         for resource, held in self._held.items():
-            if held and hints[resource] == []:
+            if held and hints.get(resource) == []:
                 free, size = self.manager.free(resource), max(pod.effective_limits[resource], len(held))
                 request = HintRequest(size, free, held, self.manager.in_use(resource))
                 hints[resource] = device_hints(

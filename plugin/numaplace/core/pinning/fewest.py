@@ -5,28 +5,37 @@ intersects unequal masks, and its result may have no room at all. For example, 4
 32, and 64 GiB need one. The CPUs' hint 0-2 and the memory's hint 0-1 then merge to 0-1, which may be full.
 
 So the planner considers only the sets of NUMA nodes that hold all CPUs, devices, hugepages and bound memory
-of the request. Each of these criteria breaks the ties of those above it:
+of the request. The leading devices (``near``) come first, and get as few NUMA nodes as possible: their
+*seat*. Only devices without any local CPU may get more (``_with_cpus``). Around each possible seat, all else
+comes from the nearest NUMA nodes that have room, and from as few of those as possible. A request without
+devices has no seat, and takes the fewest NUMA nodes.
 
-1. The fewest NUMA nodes, and then the fewest sockets.
-2. Unbound memory, which Linux takes from other NUMA nodes if necessary: the fewest NUMA nodes and sockets
+Each of these criteria then breaks the ties of those above it:
+
+1. No *far* seat: one that lacks the hugepages or bound memory on its own sockets, and needs more sockets than
+   another seat.
+2. The most CPUs on the seat and on its sockets, and then the hugepages and bound memory on the seat.
+3. The fewest NUMA nodes, and then the fewest sockets.
+4. Unbound memory, which Linux takes from other NUMA nodes if necessary: the fewest NUMA nodes and sockets
    together with those others, and then the most local bytes.
-3. The least distance, and then the fewest NUMA nodes whose CPUs later pods with devices will need.
-4. The strategy's score, and then the lowest ids.
+5. The least distance, and then the fewest NUMA nodes whose CPUs later pods with devices will need.
+6. The strategy's score, and then the lowest ids.
 
-A machine has at most 1,023 sets (``allocator.MAX_PINNED_NUMA_NODES``). Each resource is checked once for each
-set.
+A machine has at most 1,023 sets (``allocator.MAX_PINNED_NUMA_NODES``), and 252 seats of one size.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, partial
-from itertools import combinations
+from itertools import accumulate, groupby
+from operator import or_
 
-from numaplace.core.model.mask import mask_of, nodes_of, union_of, width
-from numaplace.core.model.names import MEMORY, ResourceName
+from numaplace.core.model.mask import mask_of, narrowest, nodes_of, union_of, width
+from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_memory
 from numaplace.core.pinning.allocator import Allocator
+from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.topology_manager.compare import Criteria, Rule, best_of, compare
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.numa import average_distance
@@ -68,11 +77,11 @@ class Unbound:
 class Fewest(Selection):
     """The choice among the narrowest sets that hold a request.
 
-    ``equals`` are the sets that are best by the criteria 1 and 2. ``lost_by`` has the rule by which each
+    ``seats`` are those that are not far; it is empty unless some are. ``lost_by`` has the rule by which each
     other candidate has lost, and ``offers`` the hints that were compared.
     """
 
-    equals: tuple[int, ...] = ()
+    seats: tuple[int, ...] = ()
     lost_by: Mapping[int, Rule] = field(default_factory=dict)
     offers: Mapping[ResourceName, Offer] = field(default_factory=dict)
 
@@ -81,6 +90,8 @@ def fewest(
     allocator: Allocator,
     offers: Mapping[ResourceName, Offer],
     *,
+    leading: Collection[ResourceName],
+    cpus: LocalCpus,
     unbound: Unbound | None,
     options: PolicyOptions,
     home: int = 0,
@@ -88,10 +99,18 @@ def fewest(
 ) -> Fewest | None:
     """Choose among the sets that include ``home``. Return ``None`` if no set holds the ``offers``.
 
-    ``contested`` is described at ``near.divide_cpus``.
+    ``leading`` names the resources of the leading devices. ``contested`` is described at
+    ``near.divide_cpus``.
     """
-    nodes = union_of(offer.nodes for offer in offers.values())
-    masks = _narrowest(home, nodes, lambda mask: all(offer.hint(mask) for offer in offers.values()))
+    leaders = [offers[name] for name in leading]
+    narrowest_seats = narrowest(0, union_of(one.nodes for one in leaders), partial(_hold, leaders))
+    if narrowest_seats:
+        seats = _with_cpus(allocator, narrowest_seats, leaders=leaders, cpus=cpus)
+        around = {seat: _around(allocator, seat | home, offers, cpus) for seat in seats}
+    else:
+        nodes = union_of(offer.nodes for offer in offers.values())
+        around = {0: narrowest(home, nodes, partial(_hold, offers.values()))}
+    masks = sorted({mask for sets in around.values() for mask in sets})
     if not masks:
         return None
     scored = {**offers, MEMORY: unbound.offer} if unbound else offers
@@ -105,17 +124,22 @@ def fewest(
         return [mask for mask in values if mask not in lost_by]
 
     extent = cache(partial(_extent, allocator))
-    equals = keep_least(extent, Rule.CLOSEST)
+    near: list[int] = []
+    if narrowest_seats:
+        near, ranks = _rank_seats(allocator, around, offers=offers, cpus=cpus)
+        keep_least(ranks.__getitem__, Rule.CLOSEST)
+        keep_least(lambda mask: (width(mask),), Rule.NARROWEST)
+    keep_least(extent, Rule.CLOSEST)
     if unbound is not None:
 
         def with_memory(mask: int) -> tuple[int, ...]:
-            wider = _narrowest(mask, unbound.offer.nodes, unbound.offer.hint)
+            wider = narrowest(mask, unbound.offer.nodes, unbound.offer.hint)
             return *min(map(extent, wider), default=()), unbound.remote_bytes(mask)
 
-        equals = keep_least(with_memory, Rule.BEST_FIT)
+        keep_least(with_memory, Rule.BEST_FIT)
     keep_least(lambda mask: (average_distance(allocator.topology, mask),), Rule.CLOSEST)
     left = [hints[mask] for mask in keep_least(lambda mask: (width(mask & contested),), Rule.BEST_FIT)]
-    criteria = Criteria(width(masks[0]), options.strategy)
+    criteria = Criteria(width(left[0].mask or 0), options.strategy)
     chosen = best_of(left, criteria)
     others = [hint for hint in left if hint is not chosen]
     last_rule = next(reversed(lost_by.values()), Rule.ONLY_CANDIDATE)
@@ -124,9 +148,77 @@ def fewest(
         structural=best_of(left, criteria.structural()),
         rule=compare(best_of(others, criteria), chosen, criteria).rule if others else last_rule,
         candidates=tuple(hints.values()),
-        equals=tuple(equals),
+        seats=tuple(near) if near != narrowest_seats else (),
         lost_by=lost_by | {hint.mask or 0: compare(chosen, hint, criteria).rule for hint in others},
         offers=scored,
+    )
+
+
+def _hold(offers: Iterable[Offer], mask: int) -> bool:
+    return all(offer.hint(mask) for offer in offers)
+
+
+def _with_cpus(allocator: Allocator, seats: list[int], *, leaders: list[Offer], cpus: LocalCpus) -> list[int]:
+    """Return the seats, or wider ones if these have no CPU, and too few on their sockets.
+
+    For example, NUMA node 0 has both GPUs and no free CPU, and 16 of the 48 CPUs would be on the other
+    socket. NUMA nodes 2 and 3 of that socket have a GPU each, and all 48 CPUs.
+    """
+    if any(cpus.within(one) or cpus.within(allocator.on_sockets_of(one)) == cpus.requested for one in seats):
+        return seats
+    sockets = min(_extent(allocator, seat)[1] for seat in seats)
+
+    def has_all(mask: int) -> bool:
+        return (
+            _hold(leaders, mask)
+            and cpus.within(mask) == cpus.requested
+            and _extent(allocator, mask)[1] <= sockets
+        )
+
+    return narrowest(0, cpus.mask & union_of(one.nodes for one in leaders), has_all) or seats
+
+
+def _rank_seats(
+    allocator: Allocator,
+    around: Mapping[int, Sequence[int]],
+    *,
+    offers: Mapping[ResourceName, Offer],
+    cpus: LocalCpus,
+) -> tuple[list[int], dict[int, tuple[int, ...]]]:
+    """Return the seats that are not far, and the rank of each set by the first two criteria."""
+
+    def lacks_memory(mask: int) -> bool:
+        return not all(offer.hint(mask) for name, offer in offers.items() if is_memory(name))
+
+    sockets = {seat: min(_extent(allocator, one)[1] for one in sets) for seat, sets in around.items() if sets}
+    least, near, ranks = min(sockets.values()), [], dict[int, tuple[int, ...]]()
+    for seat, count in sockets.items():
+        beside = allocator.on_sockets_of(seat)
+        if not (is_far := count > least and lacks_memory(beside)):
+            near.append(seat)
+        rank = is_far, -cpus.within(seat) - cpus.within(beside), lacks_memory(seat)
+        ranks |= {mask: min(rank, ranks.get(mask, rank)) for mask in around[seat]}
+    return near, ranks
+
+
+def _around(
+    allocator: Allocator, seat: int, offers: Mapping[ResourceName, Offer], cpus: LocalCpus
+) -> list[int]:
+    """Return the narrowest sets that include the seat, and have each resource as near to it as possible.
+
+    For example, a VF on NUMA node 1 needs 8 CPUs. Its socket has 2 free CPUs on NUMA node 0, and 4 on NUMA
+    node 3. The sets then have those three NUMA nodes, and one of the other socket for the remaining CPUs.
+    """
+    remoteness = partial(allocator.remoteness, seat)
+    rings = groupby(sorted(allocator.topology.nodes, key=remoteness), key=remoteness)
+    areas = list(accumulate((mask_of(ring) for _, ring in rings), or_))
+    reach = {name: next(filter(offer.hint, areas), 0) for name, offer in offers.items()}
+    nearer = (area for area in areas if area < reach.get(CPU, 0))
+    used_up = max(nearer, default=0) & cpus.mask
+    return narrowest(
+        seat | used_up,
+        union_of(reach.values()),
+        lambda mask: all(offer.hint(mask & reach[name]) for name, offer in offers.items()),
     )
 
 
@@ -138,26 +230,12 @@ def widened(allocator: Allocator, mask: int, holds: Callable[[int], object], *, 
     nodes = mask_of(allocator.memory.initial_state().machine.nodes)
 
     def best(first: int, pool: int) -> int:
-        masks = _narrowest(first, pool, holds)
+        masks = narrowest(first, pool, holds)
         distance = partial(average_distance, allocator.topology)
         return min(masks, key=lambda one: (_extent(allocator, one), distance(one), one), default=0)
 
     whole = best(mask | within & nodes, nodes)
     return best(mask, whole) if whole and within else whole
-
-
-def _narrowest(mask: int, nodes: int, holds: Callable[[int], object]) -> list[int]:
-    """Return the narrowest sets of ``mask`` and some of ``nodes`` that hold a request, in ascending order."""
-    for sets in _by_width(mask, nodes):
-        if found := sorted(one for one in sets if one and holds(one)):
-            return found
-    return []
-
-
-def _by_width(mask: int, nodes: int) -> Iterator[Iterator[int]]:
-    bits = [1 << node for node in nodes_of(nodes & ~mask)]
-    for count in range(len(bits) + 1):
-        yield (mask | sum(added) for added in combinations(bits, count))
 
 
 def _extent(allocator: Allocator, mask: int) -> tuple[int, int]:

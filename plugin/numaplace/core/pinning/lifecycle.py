@@ -23,12 +23,13 @@ from numaplace.core.managers.memory.requests import is_placed
 from numaplace.core.managers.memory.static import StaticMemoryPolicy
 from numaplace.core.model.mask import is_subset, mask_of, union_of, width
 from numaplace.core.model.names import CPU
-from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
+from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices, leading_masks
 from numaplace.core.pinning.ledger import Holding, Ledger, bound_nodes, cpu_state
 from numaplace.core.pinning.memory import counted_requests, with_memory_beside_cpus
-from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan
+from numaplace.core.pinning.near import NearCpus
+from numaplace.core.pinning.plan import ContainerPlan, PodPlan, plan, without_containers
 from numaplace.core.pinning.shared import shared_beside
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.util.deadline import Interrupt, never
@@ -83,7 +84,10 @@ def reserve(
         and not is_pinned(allocator, pod, other)
         and devices.keys().isdisjoint(other.limits)
     }
-    ledger, remaining = _without_reservation(ledger, pod), _without(pod, unlocated | without_resources)
+    ledger, remaining = (
+        _without_reservation(ledger, pod),
+        without_containers(pod, unlocated | without_resources),
+    )
     planned = plan(
         allocator,
         ledger,
@@ -209,7 +213,7 @@ def assign(
     planned = plan(
         allocator,
         ledger,
-        _without(pod, skipped),
+        without_containers(pod, skipped),
         devices=devices,
         held=held,
         home=_home(allocator, ledger, pod, devices=devices, held=held),
@@ -243,11 +247,13 @@ def fits_reservation(
 def assign_cpus(allocator: Allocator, ledger: Ledger, pod: Pod, container: str, *, mask: int) -> Ledger:
     """Assign only this container's CPUs, preferring the mask's NUMA nodes. Used when a plan times out."""
     ledger, key = _without_reservation(ledger, pod), (pod.uid, container)
-    state, near = cpu_state(allocator, ledger), Hint(mask or None, preferred=False)
+    cpus = NearCpus(allocator, None, home=0)
+    cpus.state = cpu_state(allocator, ledger)
     with suppress(AllocationError):
-        state = allocator.cpu.allocate(state, pod, named(pod, container), near)
+        cpus.allocate(pod, named(pod, container), Hint(mask or None, preferred=False))
+    bits = cpus.state.assigned_bits.get(key, 0)
     holding = ledger.holdings.get(key) or Holding()
-    return ledger.with_holding(key, replace(holding, cpu_bits=state.assigned_bits.get(key, 0), created=True))
+    return ledger.with_holding(key, replace(holding, cpu_bits=bits, created=True))
 
 
 def rerun_init(
@@ -280,7 +286,7 @@ def without_finished(
     earlier = _finished_before(pod, last).difference(existing) if last else set()
     finished = [name for name in earlier if is_pinned(allocator, pod, named(pod, name))]
     holders = [(pod.uid, name) for name in finished if ledger.of(pod.uid, name)]
-    return ledger.without(holders), _without(pod, finished)
+    return ledger.without(holders), without_containers(pod, finished)
 
 
 def named(pod: Pod, container: str) -> Container:
@@ -324,17 +330,3 @@ def _settled_on(allocator: Allocator, holding: Holding) -> int:
     """Return the NUMA nodes of a holding, without those to which its unbound memory has only spilled."""
     mask = allocator.mask_of_cpus(holding.cpu_bits) | mask_of(bound_nodes(allocator, holding))
     return mask or holding.beside_mask or mask_of(holding.memory_nodes)
-
-
-def _without(pod: Pod, names: Collection[str]) -> Pod:
-    """Return the pod without these containers. That does not change which containers are pinned."""
-    if not names:
-        return pod
-    return replace(
-        pod,
-        containers=tuple(container for container in pod.containers if container.name not in names),
-        init_containers=tuple(container for container in pod.init_containers if container.name not in names),
-        # A Burstable pod might look Guaranteed without the removed containers. It is therefore marked as
-        # having pod-level resources, because such a pod gets no exclusive CPUs and no pinned memory.
-        pod_level=pod.pod_level or pod.qos is not QosClass.GUARANTEED,
-    )

@@ -2,7 +2,7 @@
 
 The *leading* devices are the container's GPUs, or all its devices if it has no GPU. The CPUs are divided
 among these devices, and each device's share comes from that device's NUMA node. If those NUMA nodes have too
-few free CPUs, the missing CPUs come from the nearest other NUMA nodes of the plan's affinity. numaplace's
+few free CPUs, the missing CPUs come from the nearest other NUMA nodes, on their sockets first. numaplace's
 port of the kubelet's CPU manager (``core.managers``) then chooses the CPUs within each NUMA node.
 """
 
@@ -12,14 +12,17 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 
+from numaplace.core.managers.admission import Hints
 from numaplace.core.managers.cpu.state import CpuState
-from numaplace.core.managers.cpu.static import exclusive_cpus
+from numaplace.core.managers.cpu.static import exclusive_cpus, pod_exclusive_cpus
 from numaplace.core.managers.kubelet import StatefulProvider
-from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import PlannedDevices
+from numaplace.core.pinning.isolated import balanced_state, needs_balancing
 from numaplace.core.pinning.ledger import Ledger, cpu_state
+from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.topology_manager.hint import Hint
 
 
@@ -30,8 +33,15 @@ def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
     """
     if not allocator.settings.cpus_follow:
         return {}
-    free = usable_cpus(allocator, cpu_state(allocator, ledger.released(pod.uid)).default_bits)
-    return {node: (free & bits).bit_count() for node, bits in allocator.cpu.topology.numa.items()}
+    state = cpu_state(allocator, ledger.released(pod.uid))
+    if allocator.isolated_bits and needs_balancing(pod):
+        state = balanced_state(allocator, state, pod, pod_exclusive_cpus(pod))
+    return _by_node(allocator, state.default_bits)
+
+
+def _by_node(allocator: Allocator, free_bits: int) -> dict[int, int]:
+    usable = allocator.usable_of(free_bits)
+    return {node: (usable & bits).bit_count() for node, bits in allocator.cpu.topology.numa.items()}
 
 
 class NearCpus(StatefulProvider[CpuState]):
@@ -43,35 +53,61 @@ class NearCpus(StatefulProvider[CpuState]):
     def __init__(self, allocator: Allocator, devices: PlannedDevices | None, *, home: int) -> None:
         super().__init__(allocator.cpu)
         self._allocator, self._devices, self._home = allocator, devices, home
+        # The state and the number of CPUs of the last hints.
+        self._offered, self._wanted = self.state, 0
 
-    def _leaders(self, container: Container, affinity: Hint) -> Counter[int]:
-        leaders = self._devices.leaders(container) if self._devices else Counter[int]()
-        return leaders or Counter(() if affinity.mask == self._home else nodes_of(self._home))
+    def container_hints(self, pod: Pod, container: Container) -> Hints:
+        self._wanted = exclusive_cpus(pod, container)
+        self._offered = self._offer(pod, container, self._wanted)
+        return self.policy.container_hints(self._offered, pod, container)
+
+    def pod_hints(self, pod: Pod) -> Hints:
+        self._wanted = pod_exclusive_cpus(pod)
+        self._offered = self._offer(pod, None, self._wanted)
+        return self.policy.pod_hints(self._offered, pod)
+
+    @property
+    def last_request(self) -> LocalCpus:
+        free = self._allocator.cpu.available_bits(self._offered) | self._offered.reuse_bits
+        return LocalCpus(self._wanted, _by_node(self._allocator, free))
+
+    def _offer(self, pod: Pod, container: Container | None, wanted: int, *, mask: int = 0) -> CpuState:
+        """Return the state without the CPUs that the container, or else the pod, should not get."""
+        if not (wanted and self._allocator.isolated_bits):
+            return self.state
+        devices, containers = self._devices, [container] if container else pod.in_order
+        has_device = devices is not None and any(map(devices.leaders, containers))
+        if not needs_balancing(pod, container, has_device=has_device):
+            return self.state
+        return balanced_state(self._allocator, self.state, pod, wanted, mask=mask)
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
-        state, cpu, key = self.state, self._allocator.cpu, (pod.uid, container.name)
-        wanted, reusable = exclusive_cpus(pod, container), state.reusable(pod.uid)
-        available = usable_cpus(self._allocator, cpu.available_bits(state) | reusable)
-        can_assign = 0 < wanted <= available.bit_count() and key not in state.assigned_bits
-        if not can_assign or not (leaders := self._leaders(container, affinity)):
+        allocator, cpu, key = self._allocator, self._allocator.cpu, (pod.uid, container.name)
+        wanted, within = exclusive_cpus(pod, container), affinity.mask or 0
+        if not wanted or key in self.state.assigned_bits:
             super().allocate(pod, container, affinity)
             return
-        cpu.check_smt_alignment(state, wanted)
-        free = {node: available & bits for node, bits in cpu.topology.numa.items()}
-        bits = 0
-        shares = divide_cpus(
-            self._allocator,
-            wanted,
-            leaders=leaders,
-            free_bits=available,
-            contested=self._devices.contested if self._devices else 0,
-            within=affinity.mask or 0,
-        )
-        for node, count in shares.items():
-            on_node = replace(state, default_bits=free[node])
-            bits |= cpu.choose(on_node, count, 1 << node, reusable=reusable & free[node])
+        cpu.check_smt_alignment(self.state, wanted)
+        devices = self._devices if allocator.settings.cpus_follow else None
+        leaders = devices.leaders(container) if devices else Counter[int]()
+        leaders = leaders or Counter(() if within == self._home else nodes_of(self._home))
+        state = self._offer(pod, container, wanted, mask=mask_of(leaders) or within)
+        reusable = state.reusable(pod.uid)
+        available = allocator.usable_of(cpu.available_bits(state) | reusable)
+        if leaders and wanted <= available.bit_count():
+            contested, bits = devices.contested if devices else 0, 0
+            shares = divide_cpus(
+                allocator, wanted, leaders=leaders, free_bits=available, contested=contested, within=within
+            )
+            for node, count in shares.items():
+                free = available & cpu.topology.numa[node]
+                bits |= cpu.choose(
+                    replace(state, default_bits=free), count, 1 << node, reusable=reusable & free
+                )
+        else:
+            bits = cpu.choose(state, wanted, affinity.mask, reusable=reusable)
         leave = container.kind is ContainerKind.INIT
-        self.state = state.with_assigned(key, bits).with_reuse(pod.uid, bits, leave=leave)
+        self.state = self.state.with_assigned(key, bits).with_reuse(pod.uid, bits, leave=leave)
 
 
 def divide_cpus(
@@ -94,15 +130,16 @@ def divide_cpus(
 
     ``contested`` is the mask of the NUMA nodes that have devices of the same resources as the leading
     devices. Later pods that get those devices will need the CPUs there. So among equally near NUMA nodes, the
-    contested ones are used last. The NUMA nodes ``within`` come before all others, however near those are.
+    contested ones are used last, and those ``within`` the plan's affinity first.
     """
-    cpu, distance = allocator.cpu, allocator.topology.distance
+    cpu = allocator.cpu
     numa, core = cpu.topology.numa, cpu.topology.cpus_per_core
     has_core_for_each = wanted + held_bits.bit_count() >= core * len(leaders)
     step = core if cpu.options.full_pcpus_only or has_core_for_each else 1
     free_counts = {node: (free_bits & bits).bit_count() for node, bits in numa.items() if free_bits & bits}
     held = Counter({node: (held_bits & bits).bit_count() for node, bits in numa.items()})
-    taken = held.copy()
+    taken, seat = held.copy(), mask_of(leaders)
+    far = {node: allocator.remoteness(seat, node) for node in free_counts}
 
     def cores_per_device(node: int) -> tuple[float, ...]:
         # A partial core does not count, so a resize completes that core before it uses another NUMA node.
@@ -110,8 +147,7 @@ def divide_cpus(
 
     def remoteness(node: int) -> tuple[int, ...]:
         # Prefer near NUMA nodes, then those without devices for later pods, then those already in use.
-        nearest = min(distance(one, node) for one in leaders)
-        return ~within >> node & 1, nearest, contested >> node & 1, -taken[node], -free_counts[node]
+        return *far[node], ~within >> node & 1, contested >> node & 1, -taken[node], -free_counts[node]
 
     while wanted:
         if local := leaders.keys() & free_counts.keys():
@@ -126,11 +162,3 @@ def divide_cpus(
         if not free_counts[node]:
             del free_counts[node]
     return taken - held
-
-
-def usable_cpus(allocator: Allocator, bits: int) -> int:
-    """Return the CPUs of ``bits`` that can be assigned. Under ``full-pcpus-only``, only whole cores can."""
-    topology = allocator.cpu.topology
-    if allocator.cpu.options.full_pcpus_only:
-        return bits & ~topology.bits_of_cores_of(topology.all_bits & ~bits)
-    return bits

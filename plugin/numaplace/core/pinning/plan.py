@@ -1,13 +1,16 @@
 """Plans the exclusive CPUs, memory, hugepages and devices of a pod's containers together.
 
 Planning runs numaplace's port of the kubelet's admission (``core.managers.admission``), with the scores,
-strategy and weights of KEP-6007. Under the policy ``best-effort``, it differs from the kubelet in three ways:
+strategy and weights of KEP-6007. Under the policy ``best-effort``, it differs from the kubelet in four ways:
 
 - A failed allocation does not reject the pod. A container that cannot get exclusive CPUs runs in the shared
   pool, and a container whose memory cannot be bound may use the memory of all NUMA nodes.
 - CPUs and memory follow the devices instead of the merged topology hint (the modules ``near`` and
   ``memory``).
-- A request without an aligned place gets the fewest NUMA nodes that hold it (the module ``fewest``).
+- A request without an aligned place gets its devices together, and all else near them (the module
+  ``fewest``).
+- An init container leaves the kubelet's choice if it would split a later container (``_with_heirs``). That
+  also holds under the other policies.
 
 The *ledger* records each container's *holding*: its exclusive CPUs and its memory (see the module
 ``ledger``).
@@ -15,15 +18,16 @@ The *ledger* records each container's *holding*: its exclusive CPUs and its memo
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections import Counter
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 from functools import partial
 
-from numaplace.core.managers.admission import Decision, HintProvider, Hints, Outcome, admit
-from numaplace.core.managers.cpu.state import CpuState
-from numaplace.core.managers.kubelet import StatefulProvider
-from numaplace.core.model.names import CPU, MEMORY, IdsByResource
-from numaplace.core.model.pod import Container, Pod
+from numaplace.core.managers.admission import Decision, HintProvider, Hints, Outcome, Scope, admit
+from numaplace.core.managers.cpu.static import exclusive_cpus
+from numaplace.core.model.mask import nodes_of, width
+from numaplace.core.model.names import CPU, MEMORY, IdsByResource, ResourceName, is_extended_resource
+from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices, PlannedDevices
 from numaplace.core.pinning.fewest import Fewest, Offer, fewest
@@ -67,10 +71,10 @@ class ContainerPlan:
     lacking: tuple[str, ...] = ()
 
     @property
-    def equals(self) -> tuple[int, ...]:
-        """The masks that would be as good as ``affinity`` (``Fewest.equals``); empty for an aligned plan."""
+    def seats(self) -> tuple[int, ...]:
+        """The masks that the leading devices should keep to (``Fewest.seats``); empty for any."""
         selection = None if self.preferred else self.decision.result.selection
-        return selection.equals if isinstance(selection, Fewest) else ()
+        return selection.seats if isinstance(selection, Fewest) else ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +116,7 @@ def plan(
     """
     policy = allocator.settings.policy
     refusal = ""
-    admission = partial(
+    attempt = partial(
         _Admission,
         allocator,
         ledger,
@@ -123,12 +127,54 @@ def plan(
         interrupt=interrupt,
         explain=explain,
     )
+
+    def admission(policy: PolicyName) -> _Admission:
+        first = attempt(policy=policy, looks_ahead=False)
+        has_init = any(one.kind is ContainerKind.INIT for one in pod.init_containers)
+        if not has_init or allocator.settings.scope is Scope.POD or not first.is_split:
+            return first
+        return min(first, attempt(policy=policy, looks_ahead=True), key=_Admission.misfit)
+
     if policy is not PolicyName.BEST_EFFORT:
-        strict = admission(policy=policy)
+        strict = admission(policy)
         if strict.outcome.admitted:
             return strict.result(at_seconds)
         refusal = rejection_text(strict.outcome, pod)
-    return admission(policy=PolicyName.BEST_EFFORT).result(at_seconds, refusal=refusal)
+    return admission(PolicyName.BEST_EFFORT).result(at_seconds, refusal=refusal)
+
+
+def without_containers(pod: Pod, names: Collection[str]) -> Pod:
+    """Return the pod without these containers. That does not change which containers are pinned."""
+    if not names:
+        return pod
+    return replace(
+        pod,
+        containers=tuple(container for container in pod.containers if container.name not in names),
+        init_containers=tuple(container for container in pod.init_containers if container.name not in names),
+        # A Burstable pod might look Guaranteed without the removed containers. It is therefore marked as
+        # having pod-level resources, because such a pod gets no exclusive CPUs and no pinned memory.
+        pod_level=pod.pod_level or pod.qos is not QosClass.GUARANTEED,
+    )
+
+
+def _with_heirs(pod: Pod, init: Container) -> Pod:
+    """Return the part of the pod from an init container to the last container that reuses its resources.
+
+    The hints of such an *heir* must include the NUMA nodes of the init container. For example, under
+    ``most-allocated``, an init container takes one of the last 6 CPUs of NUMA node 0. A database with 8 CPUs
+    would then span NUMA nodes 0 and 1. With the hints of both containers together, both get NUMA node 1.
+    """
+
+    def amounts(container: Container) -> Counter[ResourceName]:
+        devices = {name: count for name, count in container.limits.items() if is_extended_resource(name)}
+        return +Counter({**devices, CPU: exclusive_cpus(pod, container)})
+
+    part, left = [init], amounts(init)
+    for later in pod.in_order[pod.in_order.index(init) + 1 :]:
+        if left & amounts(later):
+            part.append(later)
+            left = left | amounts(later) if later.kind is ContainerKind.INIT else left - amounts(later)
+    return without_containers(pod, {one.name for one in pod.in_order if one not in part})
 
 
 def is_decided_by_scores(allocator: Allocator, planned: ContainerPlan) -> bool:
@@ -162,7 +208,8 @@ class _Manager:
     """Wraps a resource manager, and calls ``interrupt`` before each step, so that a plan can time out.
 
     If ``lacking`` is given, a failed allocation is recorded there instead of raised. If ``skips`` is given,
-    nothing is allocated for that container.
+    nothing is allocated for that container. With ``looks_ahead``, an init container's hints cover its heirs
+    (``_with_heirs``).
     """
 
     def __init__(
@@ -171,15 +218,19 @@ class _Manager:
         lacking: dict[str, list[str]] | None,
         interrupt: Interrupt,
         *,
+        looks_ahead: bool,
         skips: Container | None = None,
     ) -> None:
         self._manager = manager
         self._lacking = lacking
         self._interrupt = interrupt
+        self._looks_ahead = looks_ahead
         self._skips = skips
 
     def container_hints(self, pod: Pod, container: Container) -> Hints:
         self._interrupt()
+        if self._looks_ahead and container.kind is ContainerKind.INIT:
+            return self._manager.pod_hints(_with_heirs(pod, container))
         return self._manager.container_hints(pod, container)
 
     def pod_hints(self, pod: Pod) -> Hints:
@@ -211,6 +262,7 @@ class _Admission:
         held: HeldDevices,
         home: int,
         policy: PolicyName,
+        looks_ahead: bool,
         interrupt: Interrupt,
         explain: bool,
     ) -> None:
@@ -218,11 +270,11 @@ class _Admission:
         self._allocator, self._settings = allocator, settings
         self._home, self._policy, self._interrupt = home, policy, interrupt
         self._limits = DEFAULT_LIMITS if explain else _ADMISSION_LIMITS
-        self._ledger, self._pod = ledger, pod
+        self._ledger, self._pod, self._looks_ahead = ledger, pod, looks_ahead
         self._lacking: dict[str, list[str]] = {}
-        self._cpu: StatefulProvider[CpuState] = StatefulProvider(allocator.cpu)
         self._devices: PlannedDevices | None = None
         lacking = self._lacking if policy is PolicyName.BEST_EFFORT else None
+        wrapped = partial(_Manager, interrupt=interrupt, looks_ahead=looks_ahead)
         managers: list[HintProvider] = [_NoDevices()]
         if devices:
             self._devices = PlannedDevices(
@@ -232,21 +284,37 @@ class _Admission:
                 topology=topology,
                 strategy_of=lambda name: settings.options_for(pod, [name]).strategy,
             )
-            managers[0] = _Manager(
-                self._devices, lacking, interrupt, skips=None if explain else pod.in_order[-1]
-            )
-        self._followed = self._devices if settings.cpus_follow else None
-        if self._followed or home:
-            self._cpu = NearCpus(allocator, self._followed, home=home)
+            managers[0] = wrapped(self._devices, lacking, skips=None if explain else pod.in_order[-1])
+        self._cpu = NearCpus(allocator, self._devices, home=home)
         self._cpu.state = cpu_state(allocator, ledger)
         self._memory = NearMemory(allocator, ledger, devices=self._devices, cpus=self._cpu)
         # Under ``nri.memory: prefer``, memory that fits nowhere is no fault.
         lacking_memory = {} if settings.unbound_memory and lacking is not None else lacking
-        managers += [
-            _Manager(self._cpu, lacking, interrupt),
-            _Manager(self._memory, lacking_memory, interrupt),
-        ]
+        managers += [wrapped(self._cpu, lacking), wrapped(self._memory, lacking_memory)]
         self.outcome: Outcome = admit(pod, managers, merge=self._decide, scope=settings.scope)
+
+    @property
+    def is_split(self) -> bool:
+        """Whether the pod is rejected, or has a container without an aligned place on one NUMA node."""
+        hints = self.outcome.affinities.values()
+        return not self.outcome.admitted or any(
+            not one.preferred or width(one.mask or 0) > 1 for one in hints
+        )
+
+    def misfit(self) -> tuple[int, ...]:
+        """Return a key that sorts the better admission first. Init containers soon exit, and do not count.
+
+        Of two equals, an aligned pod keeps the kubelet's result. Another pod gets the one that looked ahead,
+        whose devices have more CPUs nearby.
+        """
+        if not self.outcome.admitted:
+            return (1,)
+        lasting = (one.name for one in self._pod.in_order if one.kind is not ContainerKind.INIT)
+        hints = [self.outcome.affinities[name] for name in lasting]
+        unaligned = sum(not one.preferred for one in hints)
+        sockets = sum(len(self._allocator.cpu.topology.sockets_of(nodes_of(one.mask or 0))) for one in hints)
+        nodes = sum(width(one.mask or 0) for one in hints)
+        return 0, len(self._lacking), unaligned, sockets, nodes, self._looks_ahead != bool(unaligned)
 
     def _decide(self, hints: ProvidersHints) -> PolicyResult:
         self._interrupt()
@@ -267,9 +335,16 @@ class _Admission:
         if not offers and unbound is not None and unbound.offer.nodes:
             offers, unbound = {MEMORY: unbound.offer}, None
         self._interrupt()
-        contested = self._followed.contested if self._followed else 0
+        devices = self._devices
         found = fewest(
-            self._allocator, offers, unbound=unbound, options=options, home=self._home, contested=contested
+            self._allocator,
+            offers,
+            leading=devices.leading([name for name in hints[0] if name in offers]) if devices else (),
+            cpus=self._cpu.last_request,
+            unbound=unbound,
+            options=options,
+            home=self._home,
+            contested=devices.contested if devices and self._settings.cpus_follow else 0,
         )
         if found is None or found.chosen.mask == self._home:
             return result

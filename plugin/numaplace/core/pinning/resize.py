@@ -18,9 +18,10 @@ from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.fewest import widened
+from numaplace.core.pinning.isolated import fewest_isolated, needs_balancing
 from numaplace.core.pinning.ledger import Holding, Ledger, bound_nodes, cpu_state, memory_state
 from numaplace.core.pinning.memory import sizes_of, unbound_blocks, with_room
-from numaplace.core.pinning.near import divide_cpus, usable_cpus
+from numaplace.core.pinning.near import divide_cpus
 from numaplace.util.errors import AllocationError
 
 
@@ -63,7 +64,9 @@ def resize(
     refused = ""
     cpu_bits = holding.cpu_bits
     followed = device_masks if allocator.settings.cpus_follow else ()
-    choice = _CpuChoice(allocator, first_bits, Counter(nodes_of(mask)[0] for mask in followed if mask))
+    leaders = Counter(nodes_of(mask)[0] for mask in followed if mask)
+    is_balanced = needs_balancing(pod, container, has_device=bool(device_masks))
+    choice = _CpuChoice(allocator, first_bits, leaders, is_balanced)
     try:
         cpu_bits = choice.resized(ledger, held=cpu_bits, wanted=exclusive_cpus(pod, container))
     except AllocationError as error:
@@ -77,11 +80,15 @@ def resize(
 
 @dataclass(frozen=True, slots=True)
 class _CpuChoice:
-    """Chooses one container's CPUs, as bit masks. ``leaders`` counts its devices by NUMA node."""
+    """Chooses one container's CPUs, as bit masks.
+
+    ``leaders`` counts its devices by NUMA node. ``is_balanced`` is the result of ``needs_balancing``.
+    """
 
     allocator: Allocator
     first_bits: int
     leaders: Mapping[int, int]
+    is_balanced: bool
 
     def resized(self, ledger: Ledger, *, held: int, wanted: int) -> int:
         """Return ``wanted`` CPUs: a subset or a superset of ``held``. Raises ``AllocationError``."""
@@ -108,7 +115,9 @@ class _CpuChoice:
                 f"{missing} more CPUs are needed, {free.bit_count()} are available", reason="cpu"
             )
         policy.check_smt_alignment(state, missing)
-        usable = usable_cpus(self.allocator, free | held) & free
+        if self.is_balanced:
+            free = fewest_isolated(self.allocator, free, missing, mask=self.allocator.mask_of_cpus(held))
+        usable = self.allocator.usable_of(free | held) & free
         return self._extended(held, pool=usable if missing <= usable.bit_count() else free, count=missing)
 
     def _extended(self, kept: int, *, pool: int, count: int) -> int:

@@ -73,7 +73,7 @@ class PlannedNodes:
     """The NUMA nodes that are planned for a container. ``Requester`` describes the fields."""
 
     cpu_mask: int = 0
-    fewest_masks: tuple[int, ...] = ()
+    seats: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from numaplace.core.model.located import Located, Port
-from numaplace.core.model.mask import nodes_of
+from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.names import DeviceId, Ids
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.best_linked import SetsByMask
@@ -27,6 +27,15 @@ class LocalCpus(NamedTuple):
 
     requested: int
     free: Mapping[int, int]
+
+    @property
+    def mask(self) -> int:
+        """The NUMA nodes that have free CPUs."""
+        return mask_of(node for node, count in self.free.items() if count)
+
+    def within(self, mask: int) -> int:
+        """Return how many of the requested CPUs these NUMA nodes can provide."""
+        return min(self.requested, sum(self.free.get(node, 0) for node in nodes_of(mask)))
 
 
 class LeaderSearch:
@@ -79,7 +88,7 @@ class LeaderSearch:
             return 0, 0
         requested, free = self._cpus
         neighborhoods = self._topology.neighborhoods
-        near = min(requested, sum(free.get(node, 0) for node in nodes_of(mask)))
+        near = self._cpus.within(mask)
         of_mask = (neighborhoods.get(node, ()) for node in nodes_of(mask))
         for level, areas in enumerate(zip(*of_mask, strict=False)):
             neighbors = (node for node in neighborhoods if neighborhoods[node][level] in areas)

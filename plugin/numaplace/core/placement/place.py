@@ -138,21 +138,18 @@ class _Placer:
         self._sets = sets
         if sets:
             self._fitting = replace(self._fitting, masks=tuple(filter(None, sets)))
-        elif request.requester.fewest_masks:
+        elif request.requester.seats:
             self._fitting = replace(self._fitting, masks=self._within_plan())
 
     def _within_plan(self) -> tuple[int, ...]:
-        """Return the candidates with which a container without an aligned place gets the fewest NUMA nodes.
+        """Return the candidates on the seats of NRI's plan (``Requester.seats``).
 
-        For example, NUMA node 0 has both of its two GPUs, but no CPUs. With one GPU each from NUMA nodes 2
-        and 3, which have its 48 CPUs, it is on two NUMA nodes instead of three. GPUs with NICs keep their
-        other candidates too, because near NICs matter more (``Criterion.WHOLE_CONTAINER``).
+        They can be wider than the others. GPUs with NICs keep their other candidates too, because near NICs
+        matter more (``Criterion.WHOLE_CONTAINER``).
         """
         request, role, narrowest = self._request, self._context.role, self._fitting.masks
         required = {self._index.mask.get(device, 0) for device in self._must_include}
-        within = fitting_within(
-            self._fitting, request.requester.fewest_masks, request.size, required=required
-        )
+        within = fitting_within(self._fitting, request.requester.seats, request.size, required=required)
         if isinstance(role, Leads) and role.required:
             return tuple(sorted({*narrowest, *within}, key=lambda mask: (width(mask), mask)))
         return tuple(within) or narrowest
@@ -272,10 +269,10 @@ class _Placer:
             # The vendor plugin gives a later pod linked GPUs even if they are on different NUMA nodes. So
             # keeping links free matters more than keeping NUMA nodes free.
             extra_criteria[Criterion.BRIDGES_BETWEEN_NUMA_NODES] = Near.LINKED_GPUS, self._whole_links
-        if wholes := requester.fewest_masks:
+        if seats := requester.seats:
             extra_criteria[Criterion.WHOLE_CONTAINER] = (
                 Near.CPUS,
-                lambda mask: (any(is_subset(mask, whole) for whole in wholes),),
+                lambda mask: (any(is_subset(mask, seat) for seat in seats),),
             )
         preferred, reasons = keep_together(
             masks, requester, snapshot=self._context.snapshot, extra_criteria=extra_criteria

@@ -42,7 +42,7 @@ class Criterion(IntEnum):
     """The most pairs share a PCIe switch, or a card (``matching``)."""
 
     WHOLE_CONTAINER = auto()
-    """A container without an aligned place gets the fewest NUMA nodes and sockets as a whole (``place``).
+    """The devices are not far from the container's hugepages, bound memory or CPUs (``place``).
 
     This needs NRI's plan (``core.pinning.fewest``). It comes first unless GPUs are matched with NICs.
     """

@@ -61,7 +61,10 @@ def keep_together(
     if devices:
         measures[Criterion.ROOM_FOR_DEVICES] = lambda mask: (has_room(mask, devices),)
     if cpu_mask:
-        measures[Criterion.EXPECTED_CPUS] = lambda mask: (mask & cpu_mask != 0, mask & cpu_mask == cpu_mask)
+        measures[Criterion.EXPECTED_CPUS] = lambda mask: (
+            mask & cpu_mask != 0,
+            mask & cpu_mask in (cpu_mask, mask),
+        )
     if compute:
         measures[Criterion.ROOM_FOR_CPUS_AND_MEMORY] = lambda mask: (has_compute(mask),)
 

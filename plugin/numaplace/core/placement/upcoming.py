@@ -78,7 +78,7 @@ def upcoming_request(
             pending=pending,
             allocated_mask=0,
             cpu_mask=requester.cpu_mask if is_pods_plan else 0,
-            fewest_masks=requester.fewest_masks if is_pods_plan else (),
+            seats=requester.seats if is_pods_plan else (),
         )
     return replace(
         request,

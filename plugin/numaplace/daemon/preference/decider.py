@@ -382,7 +382,7 @@ class Decider:
             nodes = planner.plan_for(requester.pod, requester.container, interrupt=_cpu_limit(plan_seconds))
             return replace(
                 request,
-                requester=replace(requester, cpu_mask=nodes.cpu_mask, fewest_masks=nodes.fewest_masks),
+                requester=replace(requester, cpu_mask=nodes.cpu_mask, seats=nodes.seats),
                 strict_mask=nodes.cpu_mask if settings.strict else 0,
                 free_cpus=planner.free_cpus(requester.pod),
             )

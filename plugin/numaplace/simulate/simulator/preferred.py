@@ -85,7 +85,7 @@ class PreferredPlugin:
                 pending={name: n for name, n in asked.items() if name != call.resource and name not in held},
                 requested=frozenset(asked),
                 cpu_mask=nodes.cpu_mask,
-                fewest_masks=nodes.fewest_masks,
+                seats=nodes.seats,
             ),
             free_cpus=self.free_cpus(pod),
             strict_mask=nodes.cpu_mask if self._settings.strict else 0,

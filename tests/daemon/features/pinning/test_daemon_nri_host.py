@@ -110,9 +110,9 @@ async def test_isolated_cpus_are_for_exclusive_use(node):
     async with node.serving("exclusive", nri={"reservedCPUs": "0"}):
         web = await node.run("web")
         assert node.now(web).cpus == "0-3,8-11"
-        pollers = [await whole(node, name, 4) for name in ("a", "b")]
-    assert {node.now(one).cpus for one in pollers} == {"4-7", "12-15"}
-    assert node.now(web).cpus == "0-3,8-11"
+        database, single = await whole(node, "database", 3), await whole(node, "single", 1)
+    assert (node.now(database).cpus, node.now(single).cpus) == ("1-3", "12")
+    assert node.now(web).cpus == "0,8-11"
 
 
 async def test_followers_stay_off_isolated_cpus(node):

@@ -1,0 +1,104 @@
+"""With ``isolcpus``, only containers that are likely to pin their threads get the isolated CPUs first."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from allocation_node import GI, GPU, allocator, container, gpus, pod
+from numaplace.core.managers.admission import Scope
+from numaplace.core.model.names import MARKER, Strategy
+from numaplace.core.model.pod import ContainerKind
+from numaplace.core.pinning.allocator import HostLimits, allocator_for
+from numaplace.core.pinning.ledger import EMPTY
+from numaplace.core.pinning.lifecycle import assign, assign_cpus
+from numaplace.core.pinning.near import free_cpus
+from numaplace.core.pinning.resize import resize
+from numaplace.core.placement.settings import PlacementSettings
+
+BASE = allocator()
+ISOLATED = frozenset({4, 5, 6, 7, 12, 13, 14, 15})
+PAGES = {"hugepages-1Gi": GI}
+HELD = {"main": {GPU: frozenset({"gpu-0-0"})}}
+
+
+def node(isolated=ISOLATED, **settings):
+    """NUMA node 0 has three other free CPUs, and NUMA node 1 has four."""
+    settings = PlacementSettings(reserved_cpus=frozenset({0}), strategy=Strategy.MOST_ALLOCATED, **settings)
+    return allocator_for(
+        BASE.topology, BASE.cpu.topology, settings=settings, limits=HostLimits(isolated=isolated)
+    )
+
+
+def app(name, cpu, more=(), *, init=0):
+    main = container(cpu=cpu)
+    main = replace(main, limits=main.limits | dict(more), requests=main.requests | dict(more))
+    first = (replace(container("init", cpu=init), kind=ContainerKind.INIT),) if init else ()
+    return replace(pod(name, main), init_containers=first)
+
+
+def started(machine, *pods):
+    """Return the ledger, and the CPUs of each pod's app container."""
+    ledger = EMPTY
+    for one in pods:
+        held = HELD if GPU in one.containers[0].limits else {}
+        for name in (each.name for each in one.in_order):
+            ledger, _ = assign(machine, ledger, one, name, devices=gpus(), held=held)
+        ledger = ledger.released(one.uid, "init")
+    return ledger, [ledger.of(one.uid, "main").cpus for one in pods]
+
+
+@pytest.mark.parametrize("scope", Scope)
+@pytest.mark.parametrize("init", [0, 1, 2])
+@pytest.mark.parametrize(
+    ("cpu", "more", "isolated"),
+    [
+        pytest.param(3, {}, 0, id="database"),
+        pytest.param(3, PAGES, 0, id="database with hugepages"),
+        pytest.param(3, PAGES | {MARKER: 1}, 0, id="the marker is no device"),
+        pytest.param(3, {GPU: 1}, 0, id="GPU job"),
+        pytest.param(3, PAGES | {GPU: 1}, 3, id="poller"),
+        pytest.param(1, {}, 1, id="one CPU"),
+    ],
+)
+def test_only_some_containers_get_isolated_cpus(cpu, more, isolated, init, scope):
+    _, [cpus] = started(node(scope=scope), app("a", cpu, more, init=init))
+    assert (len(cpus), len(cpus & ISOLATED)) == (cpu, isolated)
+
+
+@pytest.mark.parametrize("scope", Scope)
+def test_a_database_leaves_the_numa_node_that_has_only_isolated_cpus_free(scope):
+    _, cpus = started(node(scope=scope), app("a", 3), app("b", 4))
+    assert cpus == [{1, 2, 3}, {8, 9, 10, 11}]
+
+
+def test_a_gpu_job_takes_remote_cpus_before_isolated_ones():
+    _, [cpus] = started(node(), app("a", 5, {GPU: 1}))
+    assert cpus == {1, 2, 3, 8, 9}
+
+
+def test_the_devices_do_not_follow_cpus_that_the_pod_will_not_get():
+    assert free_cpus(node(), EMPTY, app("a", 4, {GPU: 1})) == {0: 3, 1: 4}
+    assert free_cpus(node(), EMPTY, app("a", 4, PAGES | {GPU: 1})) == {0: 7, 1: 8}
+
+
+def test_isolated_cpus_fill_up_a_request_for_which_the_others_are_too_few():
+    _, cpus = started(node(), app("a", 4), app("b", 4), app("c", 4))
+    assert [(len(one), len(one & ISOLATED)) for one in cpus] == [(4, 0), (4, 1), (4, 4)]
+
+
+def test_a_growing_database_stays_off_them():
+    machine, grown = node(), app("a", 6)
+    ledger, _ = started(machine, app("a", 2))
+    cpus = resize(machine, ledger, grown, grown.containers[0]).ledger.of("a", "main").cpus
+    assert (len(cpus), cpus & ISOLATED) == (6, set())
+
+
+def test_so_does_a_database_whose_plan_has_timed_out():
+    assert assign_cpus(node(), EMPTY, app("a", 4), "main", mask=0b10).of("a", "main").cpus == {8, 9, 10, 11}
+
+
+@pytest.mark.parametrize(("more", "expected"), [(PAGES | {GPU: 1}, {6, 7}), ({GPU: 1}, {8, 9})])
+def test_a_partly_isolated_core_is_no_first_choice(more, expected):
+    machine = node(frozenset({3, 5, 6, 7}), cpu_options={"full-pcpus-only": "true"})
+    assert started(machine, app("a", 2, more))[1] == [expected]
