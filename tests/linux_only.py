@@ -4,6 +4,6 @@ import sys
 
 if sys.platform != "linux":
     sys.exit(
-        "The tests need Linux, because they start the daemon; on this system, `pip install .` gives you "
-        "`numaplace simulate` and `numaplace explain`."
+        "The tests need Linux, because they start the daemon; on this system, `numaplace simulate` and "
+        "`numaplace explain` work after `pipx install .`"
     )

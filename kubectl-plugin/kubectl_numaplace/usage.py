@@ -27,7 +27,7 @@ Place a pod:
 
 See the placement:
   nodes          each node's free resources, largest fit on one NUMA node and inactive features
-  report         running containers on more NUMA nodes than they need
+  report         split containers, far NICs, and each node's balance
   inspect NODE   the devices, CPUs and memory of each container by NUMA node, live
   topology NODE  which GPUs and NICs share a PCIe switch
 
@@ -124,7 +124,8 @@ Exit code 1: no pod requests devices.""",
         "report",
         """\
 Shows the running containers that are on more NUMA nodes than they need, how old their pods are, and the
-pods to evict before such a container could be aligned by a restart.""",
+pods to evict before such a container could be aligned by a restart. Also shows GPUs with a far NIC,
+and under the goal spread with steering or NRI, each node's balance and the pods to recreate.""",
     ),
     "inspect": Help(
         "inspect [NODE...]",

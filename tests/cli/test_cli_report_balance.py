@@ -55,7 +55,7 @@ def test_each_spreading_node_has_a_row(report):
 def test_the_report_says_what_keeps_new_pods_from_being_spread(report):
     off = state(8, 0, spreading=None, off=(InactiveFeature(STEERING, "no policy"),))
     text = report({"a": off, "b": state(4, 4, unsteered=("1 running pod, because of this test",))})
-    assert "a cpu 77 % - - -" in " ".join(text.split())
+    assert "a cpu 77 % - - - b cpu 1 % - - -" in " ".join(text.split())
     assert "a: steering is off: no policy\nb: not steered: 1 running pod, because of this test" in text
 
 

@@ -38,7 +38,7 @@ class Command:
 
 BY_TASK = {
     "Try it without a cluster": {
-        "demo": Command("numaplace.cli.simulation.demo", "show the strategies on a simulated node"),
+        "demo": Command("numaplace.cli.simulation.demo", "show both goals on a simulated node"),
         "simulate": Command(
             "numaplace.cli.simulation.simulate", "run a scenario file on a simulated kubelet"
         ),
@@ -66,7 +66,7 @@ BY_TASK = {
         "nodes": Command(
             "numaplace.cli.fleet.nodes", "list each node's free resources and inactive features"
         ),
-        "report": Command("numaplace.cli.fleet.report", "show containers on more NUMA nodes than they need"),
+        "report": Command("numaplace.cli.fleet.report", "show split containers, far NICs and the balance"),
         "inspect": Command("numaplace.cli.node.inspection", "show this node's allocations by NUMA node"),
         "topology": Command("numaplace.cli.node.topology", "show which GPUs and NICs share a PCIe switch"),
         "state": Command("numaplace.cli.node.state", "print the node's state as one line of JSON"),

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import json
+import platform
+
 import pytest
 from daemon_site import GPU
 from described_node import described_node
+from numaplace.api.turn import WAIT_LABEL
 
 NEURON = "aws.amazon.com/neuron"
 BEST_EFFORT = {"kubelet": {"topologyManagerPolicy": "best-effort"}}
@@ -19,9 +23,21 @@ async def assert_aligned(node, limits):
     assert (await node.document("report"))["containers"] == []
 
 
+async def test_explain_says_that_a_running_pod_is_split(root):
+    async with described_node(root, with_gpus(a=3, b=3, old=2)) as node:
+        for name in ("a", "old"):
+            running = {"containers": [{"name": "main"}], "nodeName": platform.node()}
+            pod = {"kind": "Pod", "metadata": {"name": name}, "spec": running, "status": {"phase": "Running"}}
+            (root / "pod.json").write_text(json.dumps({"apiVersion": "v1", **pod}))
+            text = await node.text("explain", "-f", str(root / "pod.json"))
+            assert ("It is split; kubectl numaplace report" in text) == (name == "old")
+
+
 async def test_evicting_the_listed_pods_makes_room(root):
     async with described_node(root, with_gpus(a=3, b=3, old=2)) as node:
-        assert "report lists the pods to evict" in await node.split_event("old")
+        event = await node.split_event("old")
+        assert WAIT_LABEL in event
+        assert "report lists the pods to evict" in event
         [row] = (await node.document("report"))["containers"]
         for name in ("old", *(one["name"] for one in row["leaving"])):
             await node.delete(name)
@@ -47,7 +63,9 @@ async def test_an_aligning_policy_brings_the_kubelets_cpus_to_the_gpus(root):
     async with described_node(root, static_cpus, with_gpus(a=4)) as node:
         await node.create("old", limits)
         event, report = await node.split_event("old"), " ".join((await node.text("report")).split())
-    assert "use a stricter Topology Manager policy" in event
+    # Only report knows whether a policy would stall this kubelet.
+    assert "follow the advice of kubectl numaplace report" in event
+    assert "policy" not in event
     assert "topologyManagerPolicy: best-effort" in report
     assert "nri.mode" not in event + report
     async with described_node(root, static_cpus, with_gpus(a=4), BEST_EFFORT) as node:

@@ -111,7 +111,8 @@ def warn_of_waiting_rollouts(session: Session) -> None:
             continue  # The daemon has exited meanwhile, or its node does not respond.
         for finding in findings:
             if finding["code"] == "handover-waiting":
-                text = f"warning: node {daemon.node}: {finding['summary']}\n  do: {finding['advice']}"
+                summary = f"{finding['summary']} [{finding['code']}]"
+                text = f"warning: node {daemon.node}: {summary}\n  do: {finding['advice']}"
                 session.console.warn("\n".join(map(printable, text.split("\n"))))
 
 

@@ -74,11 +74,15 @@ class Balances:
         yield "\n".join(map(filled, problems_text((*problems, *self._unsteered)).splitlines()))
 
     def _rows(self) -> Iterator[tuple[str, ...]]:
+        unsteered = {node.name for node in self._unsteered}
         for name, one in self._nodes.items():
-            pods = ", ".join(map("/".join, one.pods)) or ("none" if one.goal else NOTHING)
+            # The replay leaves pods without the marker in place. Its result would read as if the goal could
+            # not help.
+            goals = one.goal if one.pods or name not in unsteered else {}
+            pods = ", ".join(map("/".join, one.pods)) or ("none" if goals else NOTHING)
             for resource in one.now:
                 after = one.after if one.pods else {}
-                now, goal, then = (_percent(found.get(resource)) for found in (one.now, one.goal, after))
+                now, goal, then = (_percent(found.get(resource)) for found in (one.now, goals, after))
                 yield name, resource, now, goal, pods, then
                 pods = ""
 

@@ -92,8 +92,8 @@ def parser() -> ArgumentParser:
         "aligned. The kubelet never moves a running container: its pod must be recreated.\n"
         "Also shows the containers whose GPUs and NICs are further apart than necessary, or whose\n"
         "GPUs share a NIC port with another GPU although a near port is unused. Under the goal\n"
-        "spread, shows each node's balance, and the fewest pods to recreate. Ends with the totals:\n"
-        "GPUs with a near NIC, empty nodes, and split containers (on more NUMA nodes than needed).",
+        "spread with steering or NRI, shows each node's balance, and the fewest pods to recreate.\n"
+        "Ends with the totals: GPUs with a near NIC, empty nodes, and split containers.",
         epilog="example: numaplace report",
     )
     add_fleet_options(command)

@@ -23,11 +23,13 @@ from numaplace.core.explain.cause import Cause, KnownNode, explain_pod
 from numaplace.core.explain.cause_text import why_shared
 from numaplace.core.explain.room import upper_bounds
 from numaplace.core.managers.admission import is_manager_rejection
+from numaplace.core.model.located import kinds_of
 from numaplace.core.model.mask import nodes_of, union_of
 from numaplace.core.model.pod import ContainerKind, Pod
 from numaplace.core.model.podresources import ContainerUse, ids_by_resource
 from numaplace.core.model.ranges import ranges
 from numaplace.core.model.text import listed
+from numaplace.core.state.misaligned import misaligned_in
 from numaplace.core.state.view import NodeView
 from numaplace.simulate.scenario.manifests import Workload
 from numaplace.util.errors import InputError
@@ -84,6 +86,7 @@ class LivePod:
     verdicts: list[LivePrediction] = field(default_factory=list)
     containers: tuple[tuple[ContainerUse, int], ...] = ()
     rejecting: int = 0
+    is_split: bool = False
 
     @property
     def scheduling_message(self) -> str:
@@ -188,6 +191,8 @@ def _if_running(found: LivePod, cause: Cause, view: NodeView | None) -> Cause:
     containers = [held.get(name, ContainerUse(name)) for name in long_running] if view else []
     found.state = RUNNING
     found.containers = tuple((one, view.snapshot.container_mask(one)) for one in containers if view)
+    if view and use:
+        found.is_split = any(misaligned_in(use, view.snapshot, kinds=kinds_of(view.located)))
     other = "it is eligible for them, but the node shows none; see the pod's Events and numaplace doctor"
     shared = {one.name: cause.shared.get(one.name, other) for one in containers if not one.cpus}
     return Cause(pod, shared=shared, unknown="" if containers else cause.unknown)
@@ -267,6 +272,8 @@ def _running(found: LivePod, *, colour: bool) -> Iterator[str]:
     ]
     if rows:
         yield render_table(("CONTAINER", "NUMA", "CPUS", "MEMORY", "DEVICES"), rows, colour=colour)
+    if found.is_split:
+        yield "It is split; kubectl numaplace report says how to align it."
     yield from found.verdicts[0].lines
 
 

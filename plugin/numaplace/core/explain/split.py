@@ -18,7 +18,6 @@ from numaplace.core.explain.remedies import CLAIM_REMEDY
 from numaplace.core.model.located import kinds_of
 from numaplace.core.model.mask import is_subset, mask_of, nodes_of, union_of, width
 from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_memory
-from numaplace.core.model.prices import KUBELET_STEPS
 from numaplace.core.model.text import listed
 from numaplace.core.placement.text import numa_text
 from numaplace.core.state.first_touch import used_without
@@ -54,16 +53,17 @@ def split_text(
         short = [name for name in sorted(room.amounts) if not all(room.fits(name, mask) for mask in masks)]
         subject = "no NUMA node has" if split.needed == 1 else f"no {split.needed} NUMA nodes have"
         return (
-            f"Cause: {subject} room for it (free without it: {'; '.join(map(room.text, short))}). "
-            f"Remedy: {MAKE_ROOM}; kubectl numaplace report lists the pods to evict"
+            f"Cause: {subject} room for it (other pods leave {'; '.join(map(room.text, short))}). "
+            f"Remedy: {MAKE_ROOM}, or with the label numaplace.io/wait-for-alignment (docs/waiting.md); "
+            "kubectl numaplace report lists the pods to evict"
         )
     if view is not None and view.unbound_memory:
         narrowest = room.narrowest_without_memory(most=split.needed)
         with_room = [mask for mask in with_room if any(is_subset(one, mask) for one in narrowest)]
     if not with_room:
         return (
-            "Cause: its CPUs, devices and hugepages get as few NUMA nodes as possible, and too little "
-            f"memory is free beside those (free without it: {room.text(MEMORY)}). Remedy: {MAKE_ROOM}"
+            "Cause: the NUMA nodes that have its CPUs and devices lack free memory (other pods leave "
+            f"{room.text(MEMORY)}). Remedy: {MAKE_ROOM}"
         )
     cause = f"Cause: there is room on {numa_text(with_room[0])}, but"
     devices = sorted(name for name in room.amounts if name != CPU and not is_memory(name))
@@ -76,8 +76,7 @@ def split_text(
     if split.mask & ~beside and CPU not in ours:
         return (
             f"{cause} the kubelet took CPUs or memory from other NUMA nodes than the devices'. "
-            "Remedy: use a stricter Topology Manager policy, and recreate the pod. That needs a drain, can "
-            f"reject other pods, and can stop a kubelet with more than 8 NUMA nodes ({KUBELET_STEPS})"
+            "Remedy: follow the advice of kubectl numaplace report, and recreate the pod"
         )
     return (
         f"{cause} it was not chosen, for the reasons that follow. "
@@ -125,11 +124,11 @@ class _Room:
         return []
 
     def text(self, resource: ResourceName) -> str:
-        """Return the free amounts as text, such as ``nvidia.com/gpu 1 on NUMA 0, 1 on NUMA 1``."""
+        """Return the free amounts as text, such as ``1 nvidia.com/gpu on NUMA 0, 1 on NUMA 1``."""
         size, unit = (1 << 20, " MiB") if is_memory(resource) else (1, "")
         nodes = (node for node, usage in self._snapshot.per_node(resource).items() if usage.allocatable)
         amounts = (f"{self._free(resource, 1 << node) // size}{unit} on NUMA {node}" for node in nodes)
-        return f"{resource} {listed(amounts, most=MAX_NODES_SHOWN)}"
+        return listed(amounts, most=MAX_NODES_SHOWN).replace(" on ", f" {resource} on ", 1)
 
     def _free(self, resource: ResourceName, mask: int) -> int:
         usage = self._snapshot.usage(resource, mask)

@@ -51,11 +51,13 @@ def marker_remedy(*, is_served: bool = True, is_injected: bool = True) -> str:
     ``is_served`` says that the node has markers, and ``is_injected`` that a labelled namespace would add one.
     """
     add = f"add {MARKER}: 1 to the containers' limits"
-    if not is_served:
-        add = f"set gate.marker: true. Once the nodes have that resource, {add}"
-    if not is_injected:
-        return f"{add}, because a labelled namespace does not add it for memory alone"
-    return f"{add}, or with the chart's gate.injectMarker label the namespace {INJECT_LABEL}=true"
+    if is_injected:
+        # The namespace may have the label already, if the pod is older than that.
+        label = f"the label {INJECT_LABEL}=true (with the chart's gate.injectMarker)"
+        remedy = f"make sure that its namespace has {label}, or {add}"
+    else:
+        remedy = f"{add}, because a labelled namespace does not add it for memory alone"
+    return remedy if is_served else f"set gate.marker: true. Once the nodes have that resource, {remedy}"
 
 
 REMEDIES: Mapping[Reason, Remedy] = {

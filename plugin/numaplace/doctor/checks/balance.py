@@ -28,5 +28,5 @@ def balance(facts: Facts) -> Iterator[Finding]:
             "the running pods are far less evenly spread over the NUMA nodes than the goal would place them",
             f"{gaps}. Pods to recreate: {', '.join(map('/'.join, found.pods))}",
             f"fix any warning about steering or NRI. Then recreate these {counted(len(found.pods), 'pod')}, "
-            f"one at a time and in this order. To keep a pod where it is, label it {OPT_OUT}",
+            f"one at a time and in this order. To exclude a pod from this check, label it {OPT_OUT}",
         )

@@ -122,8 +122,8 @@ def test_a_fragmented_node_is_the_cause_with_its_free_devices() -> None:
     other = replace(use((VF, ("vf-2", "vf-4", "vf-5", "vf-6"))), name="other")
     (note,) = told(use((VF, ("vf-3", "vf-7"))), Answers(lambda: 0.0), other)
     assert note.message.startswith(
-        "Container main: on 2 NUMA nodes, but needs only 1. Cause: no NUMA node has room for it (free "
-        "without it: intel.com/vf 1 on NUMA 0, 1 on NUMA 1). Remedy: "
+        "Container main: on 2 NUMA nodes, but needs only 1. Cause: no NUMA node has room for it (other "
+        "pods leave 1 intel.com/vf on NUMA 0, 1 on NUMA 1). Remedy: "
     )
 
 
@@ -162,13 +162,13 @@ def nri_cause(*, taken: tuple[int, ...], cpus: set[int], gib: int, on: tuple[int
 @pytest.mark.parametrize("unbound", [False, True])
 def test_a_containers_own_memory_is_not_free_on_each_of_its_numa_nodes(unbound: bool) -> None:
     assert nri_cause(taken=(12, 10), cpus={0}, gib=28, on=(0, 1), unbound=unbound).startswith(
-        "Cause: no NUMA node has room for it (free without it: "
-        "memory 18432 MiB on NUMA 0, 20480 MiB on NUMA 1)"
+        "Cause: no NUMA node has room for it (other pods leave "
+        "18432 MiB memory on NUMA 0, 20480 MiB on NUMA 1)"
     )
 
 
 @pytest.mark.parametrize(
-    ("unbound", "words"), [(False, "there is room on NUMA 1,2"), (True, "or after other pods have left")]
+    ("unbound", "words"), [(False, "there is room on NUMA 1,2"), (True, "lack free memory")]
 )
 def test_room_that_would_split_the_cpus_is_no_remedy_for_unbound_memory(unbound: bool, words: str) -> None:
     assert words in nri_cause(taken=(28, 5, 5), cpus={0, 1}, gib=40, on=(0, 1, 2), unbound=unbound)

@@ -16,7 +16,7 @@ from numaplace.adapters.apiserver.objects import read_pod
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
-from numaplace.core.model.prices import MARKER_PRICE
+from numaplace.core.model.prices import DELETION_PRICE, MARKER_PRICE
 from numaplace.core.steering.arrivals import split_pod
 from numaplace.core.steering.queue.value import ADMISSIONS_SHARE, BINDINGS_SHARE, LOOKUP_SHARE
 from numaplace.core.steering.turn import MAX_CONTAINERS
@@ -593,7 +593,9 @@ async def test_a_pod_that_misses_the_strategy_for_lack_of_the_marker_is_told(roo
         assert events(api, "NUMANotSteered") == {
             "missed": "The pod does not follow the goal, which prefers NUMA 1. "
             "To accept that, label it numaplace.io/inject-marker=false. "
-            f"Otherwise add {MARKER}: 1 to the limits of its containers. {MARKER_PRICE} [nothing-steerable]"
+            f"Otherwise recreate the pod with {MARKER}: 1 in the limits of its containers. If its namespace "
+            "has the label numaplace.io/inject-marker=true, that is added for you, except for memory alone. "
+            f"{MARKER_PRICE}. {DELETION_PRICE} [nothing-steerable]"
         }
         assert (await gate_use(served))["unmarked"] == ["default/by-chance", "default/missed"]
 

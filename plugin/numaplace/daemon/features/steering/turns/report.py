@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterator
 from numaplace.adapters.apiserver.events import Note
 from numaplace.api.steering import GateUse, UnsteeredPods
 from numaplace.api.turn import TurnResponse, Verdict
-from numaplace.core.model.marker import OPT_OUT, has_zero_limit
+from numaplace.core.model.marker import INJECT_LABEL, OPT_OUT, has_zero_limit
 from numaplace.core.model.mask import union_of
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.pod import ContainerKind, Pod, PodUid
-from numaplace.core.model.prices import MARKER_PRICE
+from numaplace.core.model.prices import DELETION_PRICE, MARKER_PRICE
 from numaplace.core.placement.text import numa_text
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.state.snapshot import Snapshot
@@ -160,8 +160,10 @@ class TurnReport:
         ):
             text = (
                 f"{WITHOUT_MARKER}{numa_text(refusal.mask)}. "
-                f"To accept that, label it {OPT_OUT}. Otherwise add {MARKER}: 1 to the limits of its "
-                f"containers. {MARKER_PRICE}"
+                f"To accept that, label it {OPT_OUT}. Otherwise recreate the pod with {MARKER}: 1 in the "
+                f"limits of its containers. If its namespace has the label {INJECT_LABEL}=true, that is "
+                f"added for you, except for memory alone. {MARKER_PRICE}"
+                + ("" if pod.comes_back else f". {DELETION_PRICE}")
             )
             self._not_steered(pod, refusal, text)
         elif refusal.reason not in NOTHING_TO_DO and not is_left_to_kubelet(pod, self._model()):
