@@ -50,6 +50,9 @@ MAX_DEVICES = 1 << 16
 DRA = "dra"
 """The value of ``InactiveFeature.part`` if the response lacks devices that pods have through DRA claims."""
 
+CAPACITY = "capacity"
+"""The value of ``InactiveFeature.part`` if the node is too large to read, so its allocations are unknown."""
+
 STEERING = "steering"
 """The value of ``InactiveFeature.part`` if steering is off until an operator fixes the cause.
 

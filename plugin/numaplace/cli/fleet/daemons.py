@@ -19,7 +19,7 @@ from pathlib import Path
 from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV
 from numaplace.api.client import TIMEOUT_SECONDS, DaemonClient
 from numaplace.api.codec import decode
-from numaplace.api.state import State
+from numaplace.api.state import CAPACITY, State
 from numaplace.cli.console import Console, add_config_option, add_output_option
 from numaplace.config.load import load_config
 from numaplace.core.state.view import NodeView
@@ -157,6 +157,8 @@ def _node(name: str, body: _Source) -> FleetNode:
     if isinstance(body, str):
         return FleetNode(name, problem=body[1:].strip())
     state = decode(zlib.decompress(body), State)
+    if state is not None and (why := next((one.why for one in state.off if one.part == CAPACITY), "")):
+        return FleetNode(name, state, problem=why)
     with suppress(ValueError, InputError):
         if state is not None:
             return FleetNode(name, state, state.view())

@@ -90,7 +90,7 @@ def _tables(nodes: Iterable[FleetNode], *, colour: bool) -> str:
     failed = []
     for node in nodes:
         rows += _rows(node, colour=colour)
-        if node.problem:
+        if node.state is None:
             failed.append(node)
         for feature in dict.fromkeys(node.state.off if node.state else ()):
             notes.setdefault((f"{feature.part} is off", feature.why), []).append(node.name)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from numaplace.adapters.kubelet.calls import TOO_LARGE
 from numaplace.adapters.kubelet.config.distributions import USUAL_ROOT
 from numaplace.adapters.kubelet.podresources.poller import LIVE_SHARE
 from numaplace.doctor.checks.registration import denied
@@ -29,6 +30,13 @@ _FINDINGS_BY_CODE = {
         "deadline-exceeded",
         "the kubelet accepts the connection and does not respond",
         "check the kubelet's log and load; until it responds, decisions use the last known state, or none",
+    ),
+    TOO_LARGE: (
+        Level.PROBLEM,
+        "call-failed",
+        "the node has more devices or pods than numaplace supports, so its allocations are unknown",
+        "some plugins list a device for each MiB of a GPU, such as Volcano's vGPU plugin and Aliyun's: give "
+        "that plugin a larger unit, or run no numaplace daemon on this node. The kubelet is not at fault",
     ),
 }
 _OTHER = (Level.PROBLEM, "call-failed", "the call failed", "see the kubelet's log: journalctl -u kubelet")

@@ -21,6 +21,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
+from numaplace.adapters.kubelet.calls import TOO_LARGE
 from numaplace.adapters.kubelet.podresources.client import PodResources
 from numaplace.adapters.kubelet.signals import Signal
 from numaplace.core.model.observation import Observation
@@ -97,6 +98,8 @@ class Poller:
         self._allocatable_stale = True
         self._first_allocatable_failed = False
         self._followed = False
+        self.excess = ""
+        """The limit that the kubelet's latest capacity exceeds, as a clause; otherwise empty."""
 
     @property
     def latest(self) -> Observation | None:
@@ -231,9 +234,11 @@ class Poller:
         await self._wait_for_token()
         try:
             allocatable = await self._source.allocatable(timeout_seconds=self._times.call_timeout_seconds)
-        except PeerError:
+        except PeerError as error:
             self._allocatable_stale = True
+            self.excess = str(error) if error.code == TOO_LARGE else self.excess
             return
+        self.excess = ""
         if allocatable != self._allocatable:
             self._allocatable = allocatable
             if self._latest is not None:
