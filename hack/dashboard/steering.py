@@ -7,6 +7,7 @@ from hack.dashboard.queries import HERE, OURS, RATE, by_node, how_many, per_seco
 
 WITHHELD = by_node("numaplace_steering_withheld_devices", "resource", "numa_node", where=OURS)
 BREAKER = by_node("numaplace_steering_breaker_open")
+INACTIVE = by_node("numaplace_steering_inactive")
 PREDICTION = f"rate(numaplace_steering_prediction_duration_seconds_bucket{{{HERE}}}[{RATE}])"
 
 STEERING = Row(
@@ -23,10 +24,11 @@ STEERING = Row(
         ),
         Panel(
             "stat",
-            "Held off",
-            "Nodes whose circuit breaker is open: they publish all topology because a pod was rejected "
-            "while some was withheld.",
-            {"Held off": how_many(f"{BREAKER} == 1")},
+            "Not steering",
+            "Held off: nodes whose circuit breaker is open, because a pod was rejected while topology was "
+            "withheld. Inactive: nodes that do not steer for any reason that doctor names, such as an "
+            "untested kubelet.",
+            {"Held off": how_many(f"{BREAKER} == 1"), "Inactive": how_many(f"{INACTIVE} == 1")},
             width=4,
             steps=((None, GREEN), (1, YELLOW)),
             decimals=0,

@@ -156,7 +156,7 @@ def trouble(metrics: Metrics) -> None:
     for failure in SteeringFailure:
         metrics.steering.count_failure(failure)
     metrics.steering.count_trip()
-    metrics.steering.set_state({}, breaker_open=True)
+    metrics.steering.set_state({}, breaker_open=True, inactive=["kubelet-not-tested"])
     metrics.nri.set_connected(connected=False)
     metrics.nri.lost()
     metrics.nri.set_degraded({"shared": 1})

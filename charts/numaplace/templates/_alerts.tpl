@@ -151,6 +151,13 @@ scraped, and an alert should not end and begin anew because a pod has another na
   annotations:
     summary: Pods are rejected repeatedly on {{ "{{ $labels.node }}" }} while numaplace steers
     description: Each time all topology was published for config.steering.backoff. The log of the numaplace pod names the rejected pod and the withheld topology.
+- alert: NumaplaceSteeringOff
+  expr: max by (node, reason) (numaplace_steering_inactive{reason=~"kubelet-not-tested|policy-unknown"}) == 1
+  for: 10m
+  labels: {severity: warning}
+  annotations:
+    summary: numaplace cannot steer the kubelet of {{ "{{ $labels.node }}" }} ({{ "{{ $labels.reason }}" }})
+    description: New pods miss the goal, and the gate does not deny those that the kubelet will reject. kubectl numaplace doctor gives the remedy.
 - alert: NumaplaceSteeringFailing
   expr: sum by (node, reason) (increase(numaplace_steering_failures_total[10m])) > 0
   for: 15m

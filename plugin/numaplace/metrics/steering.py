@@ -105,19 +105,23 @@ class SteeringMetrics:
     def count_trip(self) -> None:
         self._trips.inc()
 
-    def set_state(self, withheld: DeviceCounts, *, breaker_open: bool | None) -> None:
+    def set_state(
+        self, withheld: DeviceCounts, *, breaker_open: bool | None, inactive: Iterable[str] = ()
+    ) -> None:
         """Set the gauges.
 
         ``breaker_open`` is true while steering is paused because a pod was rejected. It is ``None`` if
-        steering is off.
+        steering is off. ``inactive`` has the reasons that keep steering off until an operator acts.
         """
         self._live.withheld, self._live.breaker_open = withheld, breaker_open
+        self._live.inactive = sorted(set(inactive))
 
 
 class _WithheldCollector(Collector):
     def __init__(self) -> None:
         self.withheld: DeviceCounts = {}
         self.breaker_open: bool | None = None
+        self.inactive: list[str] = []
 
     def collect(self) -> Iterable[Metric]:
         devices = GaugeMetricFamily(
@@ -133,4 +137,9 @@ class _WithheldCollector(Collector):
         )
         if self.breaker_open is not None:
             breaker.add_metric((), float(self.breaker_open))
-        return (devices, breaker)
+        inactive = GaugeMetricFamily(
+            f"{PREFIX}_steering_inactive", "1 while steering is off for this reason.", labels=("reason",)
+        )
+        for reason in self.inactive:
+            inactive.add_metric((reason,), 1)
+        return (devices, breaker, inactive)

@@ -167,6 +167,23 @@
   fires: 83m
   labels: {node: n1, severity: warning}
   summary: Pods are rejected repeatedly on n1 while numaplace steers
+- alert: NumaplaceSteeringOff
+  id: on a node that is first scraped after its upgrade
+  series: {'numaplace_steering_inactive{node="n1",reason="kubelet-not-tested"}': "_x5 1x20"}
+  quiet: 14m
+  fires: 16m
+  labels: {node: n1, reason: kubelet-not-tested, severity: warning}
+  summary: numaplace cannot steer the kubelet of n1 (kubelet-not-tested)
+- alert: NumaplaceSteeringOff
+  id: but not during a slow boot, or if steering is switched off
+  series:
+    'numaplace_steering_inactive{node="booting",reason="policy-unknown"}': "1x7 stale _x40"
+    'numaplace_steering_inactive{node="on-purpose",reason="off"}': "1x50"
+    'numaplace_steering_inactive{node="n1",reason="policy-unknown"}': "_x20 1x30"
+  quiet: 15m
+  fires: 31m
+  labels: {node: n1, reason: policy-unknown, severity: warning}
+  summary: numaplace cannot steer the kubelet of n1 (policy-unknown)
 - alert: NumaplaceSteeringFailing
   series: {'numaplace_steering_failures_total{node="n1",reason="no-list"}': "0x5 1x29 1+1x40"}
   quiet: 50m

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 from cluster_site import NODE, env_of
-from daemon_site import GPU, Site, until
+from daemon_site import GPU, Served, Site, http_anywhere, until
 from doubles.apiserver import FakeApiServer
+from numaplace.core.model.names import MARKER
 from steering_site import GPU_REQUEST, gpu_site, home, placed, reasons, steered
 
 
@@ -17,6 +19,12 @@ async def site(root: Path) -> AsyncIterator[Site]:
     made = gpu_site(root)
     async with made.kubelet:
         yield made
+
+
+async def inactive(served: Served) -> list[str]:
+    """Return the reasons in the gauge of the alert NumaplaceSteeringOff."""
+    _, text = await served.page("/metrics")
+    return re.findall(r'^numaplace_steering_inactive\{reason="(.*)"\} 1', text, re.MULTILINE)
 
 
 @pytest.mark.parametrize(
@@ -33,8 +41,9 @@ async def test_a_kubelet_that_was_not_tested_is_steered_only_if_that_is_allowed(
 ) -> None:
     api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": {"kubeletVersion": version}}}
     settings = {"requests": [GPU_REQUEST], "kubeletVersions": allowed}
-    async with steered(site, env=env_of(site, api), steering=settings) as served:
+    async with steered(site, env=env_of(site, api), steering=settings, http=http_anywhere()) as served:
         assert ("kubelet-not-tested" in reasons(served)) == bool(reason)
+        assert await inactive(served) == ([reason] if reason else [])
         await placed(site, "p0", {GPU: 1})
         assert home(site, await placed(site, "p1", {GPU: 1})) == ({0} if reason else {1})
         status = served.steering_status
@@ -52,3 +61,16 @@ async def test_nothing_is_withheld_until_the_kubelets_version_is_known(
         served.clock.skip(3600)
         served.steerer.wake()
         await until(lambda: reasons(served) != {"kubelet-not-tested"}, "the version to be asked for again")
+
+
+async def test_an_unknown_policy_raises_the_alert_only_beside_pods_with_the_marker(site: Site) -> None:
+    """Otherwise it would fire on GPU nodes under the policy none, whose settings need not be known."""
+    gate = {"serviceAccount": "infra/gate", "marker": True}
+    async with site.serving(gate=gate, http=http_anywhere()) as served:
+        await until(lambda: reasons(served) == {"policy-unknown"})
+        await site.admit("job", {GPU: 1})
+        await served.listed(2)
+        assert await inactive(served) == []
+        await site.admit("database", {MARKER: 1})
+        await served.listed(2)
+        assert await inactive(served) == ["policy-unknown"]
