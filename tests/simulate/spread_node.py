@@ -18,13 +18,16 @@ from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.scenario.records import Create, Delete
 from numaplace.simulate.simulator.run import Simulator
 
-VF, GIB = "intel.com/vf", 1 << 30
+VF, GPU, GIB = "intel.com/vf", "nvidia.com/gpu", 1 << 30
 
 
 class SpreadNode:
-    """For each NUMA node, ``vfs`` has its number of VFs, and ``piled`` the CPUs of its first pods."""
+    """For each NUMA node, ``vfs`` has its number of VFs, and ``piled`` the CPUs of its first pods.
 
-    def __init__(self, numa_nodes=2, cpus=32, *, vfs=(), nri=False, weights=None, piled=()):
+    ``cards`` are further entries of a scenario's ``devices``.
+    """
+
+    def __init__(self, numa_nodes=2, cpus=32, *, vfs=(), nri=False, weights=None, piled=(), cards=()):
         self._nri, self._weights, self._numbers = nri, weights, count()
         self._memory = {numa: {"memory": 4 * cpus * GIB} for numa in range(numa_nodes)}
         self.sizes, self.created, self.fixed, self.jobs = {}, {}, set(), set()
@@ -36,7 +39,7 @@ class SpreadNode:
             {"resource": VF, "numa": numa, "ids": [f"vf-{numa}-{n}" for n in range(number)]}
             for numa, number in enumerate(vfs)
             if number
-        ]
+        ] + list(cards)
         kubelet = {
             "topologyManagerPolicy": "single-numa-node",
             "topologyManagerScope": "pod",
@@ -47,7 +50,7 @@ class SpreadNode:
             "kubelet": {"reservedSystemCPUs": "0"} | ({} if nri else kubelet),
             "placement": {"strategy": "least-allocated", "enforcement": "nri" if nri else "gate"}
             | ({"weights": weights} if weights else {})
-            | ({"attached": [VF]} if devices and not nri else {}),
+            | ({"attached": sorted({one["resource"] for one in devices})} if devices and not nri else {}),
             "running": [
                 one for numa, sizes in enumerate(piled) for one in self._pile(numa * cpus + 1, sizes)
             ],
@@ -69,15 +72,17 @@ class SpreadNode:
         self.sizes[name], self.created["default", name] = size, 1 + next(self._numbers)
         return name
 
-    def create(self, cpus, vfs=0, *, name="", steered=True):
+    def create(self, cpus, vfs=0, gpus=0, *, name="", steered=True):
         """Return the new pod's name, or nothing if it does not fit."""
         number = next(self._numbers)
         name = name or f"pod-{number}"
-        amounts = {"cpu": 1000 * cpus, "memory": GIB} | ({VF: vfs} if vfs else {})
+        amounts = (
+            {"cpu": 1000 * cpus, "memory": GIB} | ({VF: vfs} if vfs else {}) | ({GPU: gpus} if gpus else {})
+        )
         amounts |= {MARKER: 1} if steered and not self._nri else {}
         pod = Pod(f"uid-{number}", "default", name, (Container("main", amounts, amounts),))
         is_admitted = self._simulator.play(Create(pod), number=number).admitted
-        return self._note(name, (cpus, vfs)) if is_admitted else None
+        return self._note(name, (cpus, vfs, gpus)) if is_admitted else None
 
     def delete(self, name):
         self._simulator.play(Delete(name), number=next(self._numbers))
@@ -109,7 +114,7 @@ class SpreadNode:
         fields = {
             "strategy": Strategy.LEAST_ALLOCATED,
             "gated": True,
-            "served": (VF, MARKER),
+            "served": (VF, GPU, MARKER),
             "spreading": Spreading(pods, self._weights or {}),
             "coming_back": tuple(("default", name) for name in self.sizes if name not in self.jobs),
         }

@@ -10,7 +10,7 @@ from effort import part
 from numaplace.api.state import STEERING, InactiveFeature
 from numaplace.core.model.names import Strategy
 from numaplace.simulate.rebalancing import OUT_OF_TIME, SLACK_SHARE, balance_of, doubtful_balance
-from spread_node import VF, SpreadNode
+from spread_node import GPU, VF, SpreadNode
 
 
 def judged(node, **more):
@@ -145,6 +145,25 @@ def test_network_functions_move_with_their_vfs():
         node.create(2, 1, steered=False)
     assert (node.pods_per_numa_node(), judged(node).now[VF], is_warned(node)) == ([8, 0], 100, True)
     assert (len(follow(node)), node.pods_per_numa_node()) == (4, [4, 4])
+
+
+@pytest.mark.parametrize(("ended", "moves"), [("on-near-nic", 1), ("on-far-nic", 0)])
+def test_a_pod_is_not_named_if_its_replacement_would_get_a_far_nic(ended, moves):
+    """NUMA node 1 has a free GPU, and two NICs of which only one is on that GPU's switch."""
+
+    def card(resource, numa, switch, name):
+        kind, path = "gpu" if resource == GPU else "nic", [switch, "port", "switch", name, name]
+        return {"resource": resource, "numa": numa, "ids": [name], "kind": kind, "pciPath": path}
+
+    cards = [card(resource, 0, "a", f"{resource[0]}{number}") for resource in (GPU, VF) for number in (0, 1)]
+    node = SpreadNode(cards=[*cards, card(GPU, 1, "b", "gpu"), card(VF, 1, "b", "z"), card(VF, 1, "c", "y")])
+    for _ in range(2):
+        node.create(8, 1, 1, steered=False)
+    node.jobs = {node.create(1, 1, name=name) for name in ("on-far-nic", "on-near-nic")}
+    node.delete(ended)
+    balance = judged(node)
+    assert balance.goal["cpu"] < 10 < balance.now["cpu"]
+    assert len(balance.pods) == moves
 
 
 def test_the_weights_decide_what_the_goal_gives():
