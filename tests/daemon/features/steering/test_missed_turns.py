@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import asynccontextmanager
+from types import SimpleNamespace
 
 import pytest
 from cluster_site import env_of, known
@@ -11,6 +12,7 @@ from gated_site import TIMES, bind, bound, box, ended, gated, homes, spec
 from numaplace.adapters.apiserver.events import Note
 from numaplace.core.model.names import MARKER
 from numaplace.core.topology_manager.options import PolicyName
+from numaplace.daemon.features.steering.turns.missed import MissedTurns
 from steering_site import gpu_site, quiet, steering
 from turn_requests import manifest, turn
 
@@ -65,6 +67,20 @@ async def test_only_the_pod_that_the_gate_has_not_announced_is_told(root, api, i
         await served.listed(2)
         await store(api, served, missed)
         assert "webhook did not see the pod" in await only_event(api, served, "missed")
+
+
+def test_a_list_from_before_the_call_does_not_blame_the_markers_previous_holder():
+    def listed(pod, at_seconds):
+        use = SimpleNamespace(key=pod.key, markers=("m0",))
+        context.state.observation = SimpleNamespace(pods=[use], taken_at_seconds=at_seconds)
+        return [one.name for one, _ in missed.found(is_in_turn=lambda _: False)]
+
+    previous, new = marked("previous"), marked("new")
+    specs = SimpleNamespace(pods={one.key: one for one in (previous, new)})
+    context = SimpleNamespace(clock=lambda: 10.0, state=SimpleNamespace(), specs=specs)
+    missed = MissedTurns(context)
+    missed.allocated(["m0"], None)
+    assert (listed(previous, 9.0), listed(new, 11.0)) == ([], ["new"])
 
 
 async def test_a_pod_that_ran_before_the_daemons_start_is_not_told(root, api):
