@@ -30,6 +30,21 @@ class GpuPool:
         self.cluster.api.create(PODS, pod)
         return name
 
+    def new_volume(self) -> list[object]:
+        """Return a pod's ``volumes`` with a claim that the scheduler binds when it has chosen a node."""
+        api, name, size = self.cluster.api, unique("new"), {"storage": "1Gi"}
+        late = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
+        api.create("/apis/storage.k8s.io/v1/storageclasses", {"metadata": {"name": name}, **late})
+        shared = {"accessModes": ["ReadWriteOnce"], "storageClassName": name}
+        for path, spec in (
+            ("/api/v1/persistentvolumes", {"capacity": size, "hostPath": {"path": "/nonexistent"}}),
+            ("/api/v1/namespaces/default/persistentvolumeclaims", {"resources": {"requests": size}}),
+        ):
+            api.create(path, {"metadata": {"name": name}, "spec": shared | spec})
+        volume = f"/api/v1/persistentvolumes/{name}"
+        self.cluster.wait(lambda: api.get(volume)["status"]["phase"] == "Available", "the volume")
+        return [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
+
     def leave_free(self, layout: Sequence[tuple[int, int]]) -> None:
         """Replace all pods by fillers, and leave as many GPUs free as ``layout`` says for each NUMA node.
 

@@ -136,7 +136,28 @@ def test_a_namespaces_label_holds_a_pod_until_either_label_releases_it(pool: Gpu
     pool.wait_placed([second])
 
 
-def test_a_preemptor_and_a_pod_with_an_invalid_value_start_with_an_event(pool: GpuPool) -> None:
+@pytest.mark.parametrize("queue", ["no room", "a scheduling gate"])
+def test_a_queued_pod_with_a_new_volume_waits(pool: GpuPool, queue: str) -> None:
+    """The scheduler nominates a node while it binds the volume, as it does for a preemptor."""
+    cluster, node = pool.cluster, next(iter(pool.nodes.kubelets))
+    gates = [{"name": "example.com/queue"}] if queue == "a scheduling gate" else []
+    pool.leave_free([])
+    pod = pool.create(2, "1h", volumes=pool.new_volume(), schedulingGates=gates)
+    cluster.wait(lambda: gates or pod in pool.nodes.unschedulable, "the pod to be queued")
+    pool.free(node, 0)
+    pool.free(node, 1)
+    if gates:
+        cluster.kubectl("patch", "pod", pod, "--type=merge", '--patch={"spec": {"schedulingGates": null}}')
+    _held(pool, pod)
+    pool.free(node, 0)
+    pool.wait_placed([pod])
+    assert pool.split([pod]) == 0
+
+
+@pytest.mark.parametrize("has_volume", [False, True], ids=["no volume", "a new volume"])
+def test_a_preemptor_and_a_pod_with_an_invalid_value_start_with_an_event(
+    pool: GpuPool, has_volume: bool
+) -> None:
     cluster = pool.cluster
     pool.leave_free([(1, 1)])
     low = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "low"}}
@@ -151,7 +172,8 @@ def test_a_preemptor_and_a_pod_with_an_invalid_value_start_with_an_event(pool: G
 
     victim = pool.create(2, "true", priorityClassName="low", terminationGracePeriodSeconds=0)
     starts_with_event(victim, 'the pod has the value "true"')
-    starts_with_event(pool.create(2, "1h"), "has preempted others")
+    volumes = pool.new_volume() if has_volume else []
+    starts_with_event(pool.create(2, "1h", volumes=volumes), "has preempted others")
 
 
 def test_doctor_finds_the_label_in_a_cluster_without_a_gate(gated: GatedCluster) -> None:

@@ -86,6 +86,32 @@ async def test_gangs_claims_preemptors_and_other_schedulers_are_not_held(site):
     assert await site.metric("ignored_waits_total") == {"excluded": len(pods)}
 
 
+@pytest.mark.parametrize(
+    ("reason", "message", "policy", "is_held"),
+    [
+        ("Unschedulable", f"{NO_ROOM} preemption: 0/8 nodes are available: 8 No victims found.", "", True),
+        ("Unschedulable", f"{NO_ROOM} In any words.", "Never", True),
+        ("SchedulingGated", "In any words.", "", True),
+        ("SchedulerError", "binding volumes: context deadline exceeded", "", True),
+        ("Unschedulable", f"{NO_ROOM} preemption: found a potential placement for pod on node n1", "", False),
+        ("Unschedulable", f"{NO_ROOM} preemption: not eligible due to a terminating pod", "", False),
+        ("Unschedulable", NO_ROOM, "", False),
+    ],
+)
+async def test_a_queued_pod_with_a_new_volume_waits_unless_it_has_preempted(
+    site, reason, message, policy, is_held
+):
+    """The scheduler nominates a node in both cases."""
+    condition = {"type": "PodScheduled", "reason": reason, "message": message}
+    site.pod(
+        metadata=metadata(),
+        volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "new"}}],
+        preemptionPolicy=policy or "PreemptLowerPriority",
+        status={"nominatedNodeName": "n1", "conditions": [condition]},
+    )
+    assert (HELD in await site.bind()) == is_held
+
+
 async def test_a_gang_is_recognized_by_its_controllers_labels_and_annotations(site):
     kueue, workers = "kueue.x-k8s.io/pod-group", "leaderworkerset.sigs.k8s.io"
     index = {"batch.kubernetes.io/job-completion-index": "0"}

@@ -26,6 +26,15 @@ MAX_POD_BYTES = 2 << 20
 DENIAL_PREFIX = "numaplace gate: "
 """Starts every denial. The scheduler copies a denial into the pod's ``PodScheduled`` condition."""
 
+_OTHER_REASONS = ("SchedulingGated", "SchedulerError")
+"""The reasons of the condition ``PodScheduled`` that involve no preemption."""
+
+_NO_VICTIMS = "preemption: 0/"
+"""Is in that condition's message if preemption would not have helped on any node (``Evaluator.Preempt``).
+
+No field of the pod shows this. If Kubernetes rewords the message, the pod counts as a preemptor and is bound.
+"""
+
 _ABSENT = msgspec.Raw()
 
 
@@ -85,6 +94,7 @@ class _Spec(_Demand):
 
 class _Condition(_Record):
     type: str
+    reason: str = ""
     message: str = ""
 
 
@@ -173,7 +183,7 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
         raise ValueError("it has too many containers or resources")
     extended = frozenset(name for name, amount in read.effective_limits.items() if "/" in name and amount)
     plugins = needed_plugins(read)
-    message = next((one.message for one in status.conditions if one.type == "PodScheduled"), "")
+    scheduled = next((one for one in status.conditions if one.type == "PodScheduled"), _Condition(""))
     metadata: dict[str, object] = {"namespace": known.namespace, "name": known.name, "uid": known.uid}
     if known.declines_marker:
         metadata["labels"] = {INJECT_LABEL: DECLINED}
@@ -190,18 +200,18 @@ def _pending(pod: _Pod, known: KnownPod) -> PendingPod:
         extended_resources=extended,
         needed_plugins=plugins,
         takes_numa_resources=bool(known.guaranteed or plugins),
-        holds_reservation=_holds_reservation(pod, message),
+        holds_reservation=_holds_reservation(pod, scheduled),
         is_in_gang=is_in_gang(annotations | labels, has_subdomain=bool(spec.subdomain)),
         scheduler=cut(spec.scheduler_name, 253),
         never_preempts=spec.preemption_policy == "Never",
         nominated_node=status.nominated_node_name,
-        scheduling_message=cut(message, 2048),
+        scheduling_message=cut(scheduled.message, 2048),
         created_seconds=read.created_seconds,
         wait_label=labels.get(WAIT_LABEL),
     )
 
 
-def _holds_reservation(pod: _Pod, scheduling_message: str) -> bool:
+def _holds_reservation(pod: _Pod, scheduled: _Condition) -> bool:
     """Return whether a denial of the binding would do more harm than a rejection by the kubelet.
 
     That is so in three cases. The pod has preempted others, and a denial would give up the room that was made
@@ -209,11 +219,6 @@ def _holds_reservation(pod: _Pod, scheduling_message: str) -> bool:
     would tie it to the node after a denial.
     """
     spec, status, labels = pod.spec, pod.status, entries_of(pod.metadata.labels)
-    # A nominated node usually means that the pod has preempted others. But the scheduler also nominates a
-    # node while it binds a pod's volumes. The message of the PodScheduled condition tells the two cases
-    # apart. A pod that has preempted others was unschedulable before, so its message is not empty.
-    binds_volumes = not scheduling_message and any(one.persistent_volume_claim for one in spec.volumes)
-    preempted = status.nominated_node_name and not binds_volumes and DENIAL_PREFIX not in scheduling_message
     # Only the pod groups of the default scheduler count. The pods of another scheduler are denied only if the
     # administrator has opted in, and the administrator then also accepts that a denial may split their
     # groups.
@@ -224,4 +229,22 @@ def _holds_reservation(pod: _Pod, scheduling_message: str) -> bool:
     # replacement can go to another node. A PersistentVolumeClaim would tie the replacement to the node too,
     # so a rejection is no better than a denial for such a pod.
     claims = spec.resource_claims or status.extended_resource_claim_status
-    return bool(preempted or grouped or claims or any(one.ephemeral for one in spec.volumes))
+    has_ephemeral_volume = any(one.ephemeral for one in spec.volumes)
+    return bool(_has_preempted(pod, scheduled) or grouped or claims or has_ephemeral_volume)
+
+
+def _has_preempted(pod: _Pod, scheduled: _Condition) -> bool:
+    """Return whether the pod has preempted others, or may have. ``scheduled`` is its condition PodScheduled.
+
+    Such a pod has a nominated node. But the gate also nominates nodes, and from Kubernetes 1.35, so does the
+    scheduler while it binds a pod's volumes (``bindingCycle``). That leaves the condition unchanged, so
+    the condition still describes the last attempt that failed, which is the one that may have preempted.
+    """
+    if not pod.status.nominated_node_name or DENIAL_PREFIX in scheduled.message:
+        return False
+    if not any(one.persistent_volume_claim for one in pod.spec.volumes):
+        return True
+    was_unschedulable = bool(scheduled.message) and scheduled.reason not in _OTHER_REASONS
+    return (
+        was_unschedulable and pod.spec.preemption_policy != "Never" and _NO_VICTIMS not in scheduled.message
+    )
