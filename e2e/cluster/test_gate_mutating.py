@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import json
 from datetime import UTC, datetime
 
 import pytest
@@ -12,6 +13,7 @@ from cluster.fit_chart import INJECT, admitted, labelled_namespace, printed_affi
 from cluster.gate_replica import cluster_on, plane_without_nodes, start_replica
 from cluster.gated import MARKER, NAMESPACE, PODS
 from cluster.helm import Helm
+from cluster.mutating_webhook import PATCH, mutating_webhook
 from harness.hardware import NVIDIA
 from numaplace.gate.certificates import self_signed
 from opt_out_values import OPT_OUT_VALUES
@@ -81,10 +83,14 @@ def test_pods_get_the_commands_affinity_and_only_they_cause_a_call(packing):
 
     usual, marking = f"{PODS}?dryRun=All", labelled_namespace(packing, INJECT)
     daemon_set = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "d"}
+    with_burstable_sidecar = pod(PINNED, PINNED)
+    with_burstable_sidecar["spec"]["containers"][1]["resources"]["requests"] = {"cpu": "100m"}
     ordinary = [
         pod({}),
         pod({"cpu": "500m", "memory": "1Gi"}),
-        pod(PINNED, {}),
+        pod({"cpu": 2}, {}),
+        pod({"cpu": "500m", "memory": "1Gi"}, {}),
+        with_burstable_sidecar,
         pod({NVIDIA: 0, "devices.kubevirt.io/kvm": 1}),
         pod({NVIDIA: 1}, nodeName="n1"),
         pod({NVIDIA: 1}, metadata={"ownerReferences": [daemon_set]}),
@@ -100,6 +106,25 @@ def test_pods_get_the_commands_affinity_and_only_they_cause_a_call(packing):
     assert [spec["containers"][0]["resources"][key][MARKER] for key in ("limits", "requests")] == ["1", "1"]
     marked = manifest({"id": "p", "containers": [PINNED | {MARKER: 1}]})
     assert spec["affinity"] == printed_affinity(marked, "pack")
+
+
+@pytest.mark.parametrize(
+    ("default_cpus", "marked"), [("200m", [True, False]), ("1", [True, True]), (None, [False, False])]
+)
+def test_a_limit_range_sizes_an_injected_sidecar(packing, default_cpus, marked):
+    marking = labelled_namespace(packing, INJECT)
+    if default_cpus:
+        limits = [{"type": "Container", "default": {"cpu": default_cpus, "memory": "128Mi"}}]
+        ranges = marking.replace("pods?dryRun=All", "limitranges")
+        packing.api.create(ranges, {"metadata": {"name": "defaults"}, "spec": {"limits": limits}})
+        packing.wait(
+            lambda: packing.api.create(marking, pod({}))["spec"]["containers"][0]["resources"], "the defaults"
+        )
+    patch = [{"op": "add", "path": "/spec/containers/-", "value": {"name": "proxy", "image": "proxy"}}]
+    injected = pod(PINNED, metadata={"annotations": {PATCH: json.dumps(patch)}})
+    with mutating_webhook(packing):
+        containers = packing.api.create(marking, injected)["spec"]["containers"]
+    assert [MARKER in one["resources"].get("limits", {}) for one in containers] == marked
 
 
 def test_a_pod_s_label_declines_the_marker_but_not_the_affinity(packing):

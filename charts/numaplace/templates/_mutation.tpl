@@ -40,6 +40,17 @@ size(dyn(object.spec).?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDu
   quantity(each.resources.limits[key]) == quantity(each.resources.?requests[?key].orValue("0"))))
 {{- end -}}
 
+{{/*
+Whether the pod is Guaranteed, or may become so if a LimitRange adds the missing limits. Such a LimitRange has already
+given both limits to the pod's own containers.
+*/}}
+{{- define "numaplace.cel.mayBeGuaranteed" -}}
+object.spec.containers.exists(each, ["cpu", "memory"].all(key, each.?resources.?limits[?key].hasValue())) &&
+(object.spec.containers + object.spec.?initContainers.orValue([])).all(each, ["cpu", "memory"].all(key,
+  !each.?resources.?limits[?key].hasValue() ||
+  quantity(each.resources.limits[key]) == quantity(each.resources.?requests[?key].orValue("0"))))
+{{- end -}}
+
 {{/* Whether the resource `name` has a domain, and none of the prefixes of gate.markerIgnores. */}}
 {{- define "numaplace.cel.isDevice" -}}
 name.contains("/")

@@ -25,10 +25,12 @@ webhooks:
     {{- include "numaplace.mutatingWebhook.fields" (list . "/marker" (list $labelled)) | nindent 4 }}
     matchConditions:
       {{- include "numaplace.marker.matchConditions" . | nindent 6 }}
+      # A LimitRange sizes an injected sidecar only after the first call, and may so make the pod Guaranteed. The API
+      # server then repeats the call, but only if the pod has matched the first time.
       - name: needs-the-marker
         expression: >-
           (object.spec.containers + object.spec.?initContainers.orValue([]).filter(c, c.?restartPolicy.orValue("") == "Always")).exists(c,
-            {{- include "numaplace.cel.needsMarker" (list . (include "numaplace.cel.isGuaranteed" .)) | nindent 12 }})
+            {{- include "numaplace.cel.needsMarker" (list . (include "numaplace.cel.mayBeGuaranteed" .)) | nindent 12 }})
   {{- end }}
   {{- with $goal := include "numaplace.fitLabels" . }}
   {{- /* Each namespace matches one of these, by its choice. An unknown value counts as none. */}}
