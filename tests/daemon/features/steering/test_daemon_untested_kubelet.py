@@ -11,7 +11,7 @@ from cluster_site import NODE, env_of
 from daemon_site import GPU, Served, Site, http_anywhere, until
 from doubles.apiserver import FakeApiServer
 from numaplace.core.model.names import MARKER
-from steering_site import GPU_REQUEST, gpu_site, home, placed, reasons, steered
+from steering_site import GPU_REQUEST, gpu_site, home, placed, reasons, steered, steering
 
 
 @pytest.fixture
@@ -74,3 +74,14 @@ async def test_an_unknown_policy_raises_the_alert_only_beside_pods_with_the_mark
         await site.admit("database", {MARKER: 1})
         await served.listed(2)
         assert await inactive(served) == ["policy-unknown"]
+
+
+@pytest.mark.parametrize(("policy", "expected"), [("single-numa-node", ["policy-unknown"]), ("none", [])])
+async def test_a_feature_gate_that_is_not_predicted_raises_the_alert_under_an_aligning_policy(
+    site: Site, policy: str, expected: list[str]
+) -> None:
+    settings = steering(site, http=http_anywhere())
+    site.kubelet_file(topologyManagerPolicy=policy, featureGates={"PodLevelResourceManagers": True})
+    async with site.serving(**settings) as served:
+        await until(lambda: reasons(served) & {"policy-unknown", "policy-none"})
+        assert await inactive(served) == expected
