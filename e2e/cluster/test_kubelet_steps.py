@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 import yaml
@@ -14,6 +16,7 @@ from cluster.manual import Commands
 from cluster.story_cluster import StoryCluster, story_cluster
 from docs.stories_page import KUBELET
 from harness.pods import Container, Pod, unique
+from harness.waiters import until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -127,5 +130,11 @@ def test_the_check_agrees_with_a_restricted_kubelet(
 
 
 def test_without_step_4_an_option_alone_stops_the_kubelet(worker: Worker) -> None:
-    with worker.kubelet.running_with(STATIC_MANAGERS), pytest.raises(AssertionError, match="ended"):
-        worker.kubelet.restart_with(STRICT)
+    """A kubelet serves PodResources before its CPU manager has started, so wait for the manager each time."""
+    kubelet = worker.kubelet
+    state = Path(kubelet.paths["devicePluginDirectory"]).with_name("cpu_manager_state")
+    with kubelet.running_with(STATIC_MANAGERS):
+        until(lambda: state.exists() and "0-191" in state.read_text(), "the CPU manager to store its CPUs")
+        with suppress(AssertionError):  # It may exit before or after it seems ready.
+            kubelet.restart_with(STRICT)
+        until(lambda: kubelet.process.exit_code is not None, "the kubelet to exit")
