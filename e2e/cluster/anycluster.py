@@ -6,9 +6,13 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from cluster.api import Api
 from harness.hardware import Hardware
+
+if TYPE_CHECKING:
+    from cluster.kubelet import Kubelet
 
 IMAGE_REPOSITORY = "localhost/numaplace"
 IMAGE_TAG = "e2e"
@@ -25,7 +29,7 @@ class Node:
     ``device_plugins`` is the kubelet's directory of sockets, and ``manifests`` its directory of static pods.
     ``fetch`` gets a URL as the node would, so it also reaches pods. ``kill`` kills a container by its id in
     the container runtime. ``kubelet_with`` runs the kubelet with other settings in its configuration file
-    during a block; daemon pods must then be recreated.
+    during a block; daemon pods must then be recreated. ``kubelet`` is ``None`` on kind.
     """
 
     name: str
@@ -36,6 +40,7 @@ class Node:
     fetch: Callable[[str], str]
     kill: Callable[[str], None]
     kubelet_with: Callable[[Mapping[str, object]], AbstractContextManager[None]]
+    kubelet: Kubelet | None = None
 
 
 @dataclass(frozen=True, slots=True)

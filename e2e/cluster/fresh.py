@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.anycluster import IMAGE, Cluster
+from cluster.anycluster import IMAGE, Cluster, Node
 from cluster.api import Json
 from cluster.builds import built
 from cluster.controlplane import webhook_control_plane
@@ -56,8 +56,9 @@ SRIOV_OPERATOR = Operator(SRIOV, "sriov-network-operator", "sriov-device-plugin"
 class Fresh:
     """The cluster. ``shell`` runs in ``checkout``, with the chart, the examples and the kubectl plugin."""
 
-    def __init__(self, site: Site, large: Sequence[LargeNode], checkout: Path) -> None:
+    def __init__(self, site: Site, large: Sequence[LargeNode], checkout: Path, nodes: Sequence[Node]) -> None:
         self.site = site
+        self.kubelets = {node.name: node.kubelet for node in nodes}
         self.checkout = checkout
         self.large = {node.space.spec.name: node for node in large}
         for name in ("charts", "docs/examples", "kubectl-plugin"):
@@ -217,7 +218,7 @@ def fresh_cluster(
         )
         cluster = Cluster(plane.api, plane.kubeconfig("admin"), nodes, plane.api_server_away)
         site = Site(cluster, helm=built("helm"), kubectl=built("kubectl"), folder=scratch)
-        fresh = Fresh(site, large, scratch / "checkout")
+        fresh = Fresh(site, large, scratch / "checkout", nodes)
         fresh.shell(
             "kubectl create clusterrolebinding api-server-at-kubelets "
             "--clusterrole=system:kubelet-api-admin --user=system:anonymous"

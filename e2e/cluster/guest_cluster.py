@@ -103,7 +103,9 @@ class GuestCluster:
     shell: Bash
 
     def page(self, heading: str, document: str = "docs/steering.md") -> Commands:
-        slow = {f"numaplace {verb} ": f"numaplace {verb} {_PATIENCE} " for verb in ("scenario", "doctor")}
+        slow = {
+            f"numaplace {verb} ": f"numaplace {verb} {_PATIENCE} " for verb in ("kubelet-config", "doctor")
+        }
         return Commands(self.shell, document, heading, {"worker-1": WORKER.name, "/usr/local/": "", **slow})
 
     def inspect(self, flags: str = "") -> str:

@@ -92,6 +92,7 @@ def join(
         fetch=_fetch,
         kill=runtime.kill,
         kubelet_with=running.running_with,
+        kubelet=running,
     )
 
 

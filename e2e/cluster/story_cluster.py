@@ -34,7 +34,7 @@ _PAGES_BY_KIB = {1024 * 1024: 3, 2048: 512}
 
 
 def allocatable() -> list[dict[str, int]]:
-    """Return each NUMA node's amounts without the page's reservations; memory is in MiB."""
+    """Return each NUMA node's amounts without the reservations of ``KUBELET``; memory is in MiB."""
     memory = _MEMORY_MIB - sum(_HUGEPAGES_MIB.values())
     each = {"cpu": CPUS_EACH, "memory": memory, **_HUGEPAGES_MIB, VF: VFS_EACH, NVIDIA: NVIDIA_PER_NODE}
     found = [dict(each) for _ in range(NUMA_NODES)]
@@ -130,6 +130,6 @@ def story_cluster(scratch: Path) -> Iterator[StoryCluster]:
         cluster = StoryCluster(gated, scratch / "checkout")
         for worker in gated.workers:
             cluster.wait_until_steering(worker)
-        cluster.page("Label the namespaces", gated.workers[0]).run("kubectl label")
+        cluster.page("Label the namespaces", gated.workers[0]).run()
         cluster.wait_for_marker()
         yield cluster

@@ -85,13 +85,13 @@ def test_the_page_sets_up_a_node_in_use(cluster: GuestCluster, workloads: Worklo
     workloads.wait_for(earlier=1)
     write_values(cluster, STORIES[1].goal)
     cluster.page("Install numaplace").run()
-    assert "earlier" in cluster.page("Check the sizes of your pods").run()
+    cluster.page("Check the sizes of your pods").run()
+    cluster.page("Label the namespaces").run()
     cluster.page("Drain the node").run()
     cluster.shell("kubectl delete deployment earlier")
     cluster.configure_kubelet(KUBELET | {"reservedSystemCPUs": f"0,{NUMA_NODE.cpus}"})
     wait_until_steering(cluster)
-    cluster.page("Configure the kubelet").run()
-    cluster.page("Label the namespaces").run()
+    cluster.page("Uncordon the node").run()
 
 
 def test_story_1_network_functions_are_balanced(cluster: GuestCluster, workloads: Workloads) -> None:

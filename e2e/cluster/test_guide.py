@@ -406,7 +406,7 @@ def test_spread_vf_and_cpu_only_pods_under_single_numa_node(aligning: Fresh) -> 
     assert fresh.numa_nodes(running) == {0}
     fresh.shell("cp docs/examples/values.yaml .")
     page = Section(fresh, "docs/steering.md", "Install numaplace")
-    add_values(fresh, {"goal": page.yaml[0]["goal"]})
+    add_values(fresh, {"goal": "spread"})
     page.run()
     until(lambda: node.allocatable().get(MARKER), "the marker")
     doctor = "kubectl numaplace doctor --all-nodes"

@@ -17,6 +17,7 @@ from cluster.fresh import GPU_OPERATOR, Fresh, fresh_cluster
 from cluster.manual import Section, add_values, wait_until_attached
 from cluster.shell import REPOSITORY
 from cluster.testsite import DAEMON_PODS, NodeSite, merged
+from docs.stories_page import yaml_block
 from harness.hardware import NVIDIA
 from harness.pods import Pod
 from harness.waiters import until
@@ -91,7 +92,7 @@ def test_objects_for_kai_are_written_and_deleted(fresh: Fresh) -> None:
 
 
 def test_the_values_for_exclusive_cpus(fresh: Fresh) -> None:
-    install(fresh, *Section(fresh, "docs/nri.md", "Set it up").yaml)
+    install(fresh, yaml_block("nri:"), {"config": {"nri": {"reservedCPUs": "0-1"}}})
     (pod,) = fresh.run(fresh.site.node, {NVIDIA: 1, "cpu": 2, "memory": "64Mi"})
     assert len(fresh.cpus(pod) - {0, 1}) == 2
     assert len(fresh.numa_nodes(pod)) == 1
@@ -179,7 +180,7 @@ def test_the_only_worker_is_drained_and_its_pods_return_spread(
     with node.kubelet_with({"topologyManagerScope": "pod"}):
         doctor = f"kubectl numaplace doctor {node.name} || true"
         until(lambda: "no problem found" in fresh.shell(doctor).out, "doctor", limit_seconds=120)
-        Section(fresh, page, "Configure the kubelet").run()
+        Section(fresh, page, "Uncordon the node").run()
         node.wait_scaled("db", 6)
         assert (balance(), node.refused_pods_of("db")) == ({0: 3, 1: 3}, {})
         fresh.site.both.clear()

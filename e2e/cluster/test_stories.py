@@ -19,13 +19,14 @@ from cluster.bystanders import OPTED_OUT, Bystanders
 from cluster.gated import MARKER, NAMESPACE, PODS, Worker, denial_of
 from cluster.kep_rule import LEAST, LOWEST_ID, MOST, Machine
 from cluster.story_cluster import NUMA_NODES, StoryCluster, allocatable, story_cluster
-from docs.stories_page import KUBELET, STORIES
+from docs.stories_page import KUBELET, STORIES, section
 from harness.hardware import NVIDIA, VF
 from harness.pods import Container, Pod, unique
 
 pytestmark = pytest.mark.timeout(600)
 
 Limits = Mapping[str, str | int]
+DOCTOR = "kubectl numaplace doctor --all-nodes"
 SMALL_PAGES, LARGE_PAGES = "hugepages-2Mi", "hugepages-1Gi"
 
 
@@ -157,7 +158,7 @@ def test_story_3_database_replicas_are_spread(cluster: StoryCluster, worker: Wor
     home = play.numa_nodes([failed])
     play.delete(failed)
     assert play.numa_nodes(play.create(DATABASE)) == home
-    assert "2 nodes: 2 ok" in cluster.page("Label the namespaces", worker).run()
+    assert "2 nodes: 2 ok" in cluster.shell(DOCTOR).out
 
 
 def test_story_4_gpus_outweigh_cpus(cluster: StoryCluster, worker: Worker) -> None:
@@ -278,9 +279,12 @@ def deploy(cluster: StoryCluster, worker: Worker, pod: Pod, replicas: int) -> No
 def rejected_by_the_check(
     cluster: StoryCluster, worker: Worker, heading: str = "Check the sizes of your pods"
 ) -> list[str]:
-    """Return the Deployments whose pods the page's check rejects."""
-    output = cluster.page(heading, worker).next_output()
-    return re.findall(r"(?m)^ *\d+ +(?:default/)?([a-z]+)-\S+ +\S+ +no$", output)
+    """Return the Deployments whose pods the section's check rejects."""
+    (commands,) = re.findall(r"(?s)```sh\n(.*?)```", section(heading))
+    output = cluster.shell(f"{commands.replace('worker-1', worker.name)}true").err
+    rejected = re.findall(r"(?m)^  default/([a-z]+)-\S+: ", output)
+    assert rejected or re.search("and admit|needs no change", output), output
+    return rejected
 
 
 @pytest.mark.parametrize("before", [CONTAINER_SCOPE, DEFAULTS], ids=["scope container", "policy none"])
@@ -305,7 +309,7 @@ def test_the_page_changes_the_scope_without_a_rejection(
         assert not homes(worker)
     # The kubelet has restarted with the page's settings, and without its managers' state.
     cluster.wait_until_steering(worker)
-    cluster.page("Configure the kubelet", worker).run()
+    gated.kubectl("uncordon", worker.name)
     gated.wait_running(7)
     placed = homes(worker)
     assert all(len(numa) == 1 for numa in placed.values()), placed
@@ -339,7 +343,7 @@ def test_the_check_for_openshift_finds_the_pods_that_whole_cores_stop(
         cluster.page("Drain the node", worker).run()
     with worker.kubelet.running_with({"cpuManagerPolicyOptions": {"full-pcpus-only": "true"}}):
         cluster.wait_until_steering(worker)
-        cluster.page("Configure the kubelet", worker).run()
+        gated.kubectl("uncordon", worker.name)
 
         def denied() -> list[str]:
             return sorted(name.split("-")[0] for name, pod in gated.pods().items() if "SMT" in denial_of(pod))
@@ -362,7 +366,7 @@ def test_pods_that_waited_during_the_drain_do_not_stop_steering(
     gated.wait(lambda: gated.phases()["Pending"] == 2 * NUMA_NODES, "the replicas to wait")
     worker.kubelet.restart_with({})
     cluster.wait_until_steering(worker)
-    cluster.page("Configure the kubelet", worker).run()
+    gated.kubectl("uncordon", worker.name)
     gated.wait_running(2 * NUMA_NODES)
     assert Counter(numa for (numa,) in homes(worker).values()) == TWO_EACH
 
@@ -370,7 +374,7 @@ def test_pods_that_waited_during_the_drain_do_not_stop_steering(
     gated.kubectl("delete", "pod", replaced)
     gated.wait(lambda: replaced not in homes(worker), "the pod to go")
     gated.wait_running(2 * NUMA_NODES)
-    assert "2 nodes: 2 ok" in cluster.page("Label the namespaces", worker).run()
+    assert "2 nodes: 2 ok" in cluster.shell(DOCTOR).out
 
 
 def test_a_static_pod_that_the_new_scope_stops_returns_with_a_changed_manifest(
@@ -473,7 +477,7 @@ def test_bystanders_that_follow_doctor_fare_as_without_numaplace(cluster: StoryC
     assert [namespace for _, namespace in commands] == ["ingress", "monitoring"] * 2
     for command, _ in commands:
         cluster.shell(command)
-    assert "2 nodes: 2 ok" in cluster.page("Label the namespaces", gated.workers[0]).run()
+    assert "2 nodes: 2 ok" in cluster.shell(DOCTOR).out
     assert bystanders.fates() == untouched
 
     fates = through_trouble(cluster, bystanders)

@@ -7,7 +7,6 @@ import re
 from pathlib import Path
 
 import yaml
-from doc_commands import blocks
 from msgspec import to_builtins
 from numaplace.api.steering import GateUse
 from numaplace.cli.console import Console
@@ -18,7 +17,7 @@ from numaplace.core.steering.remedies import NO_ACTION, REMEDIES
 from numaplace.daemon.features.steering.endpoint import SteeringView, steering_response
 from numaplace.daemon.features.steering.status import SteeringStatus
 from numaplace.daemon.kubelet_probe import KnownKubelet
-from yaml_text import read_yaml
+from stories_page import SHOWN_KUBELET
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGE = (DOCS / "steering.md").read_text()
@@ -54,9 +53,8 @@ def test_doctor_says_what_to_do_where_the_document_does() -> None:
 
 
 def test_a_kubelet_starts_with_the_example(tmp_path: Path) -> None:
-    """Its reserved memory, for one, has to be the sum of what the node reserves."""
-    text = next(text for _, text in blocks(DOCS / "steering.md") if "topologyManagerPolicy:" in text)
-    kubelet = {key: value for key, value in read_yaml(text).items() if key not in ("apiVersion", "kind")}
+    """Its reserved memory, for one, has to be the sum of what EKS reserves."""
+    kubelet = SHOWN_KUBELET | {"kubeReserved": {"cpu": "230m", "memory": "1465Mi"}}
     numa = [{"id": node, "cpus": cpus, "memory": "64Gi"} for node, cpus in ((0, "0-31"), (1, "32-63"))]
     pod = {"name": "p", "containers": [{"name": "main", "cpu": 8, "memory": "32Gi"}]}
     file = tmp_path / "scenario.yaml"

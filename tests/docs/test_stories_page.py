@@ -5,20 +5,18 @@ from __future__ import annotations
 import io
 import json
 import re
-import shutil
-import subprocess
 from typing import Any
 
 import pytest
 import yaml
+from doc_commands import commands
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document
 from numaplace.simulate.simulator.run import simulate
-from stories_page import BOOT_RULE, KUBELET, PAGE, STORIES, yaml_block
+from stories_page import BOOT_RULE, KUBELET, PAGE, POLICIES, STORIES, yaml_block
 
-POLICIES = ("topologyManagerPolicy", "topologyManagerScope", "cpuManagerPolicy", "memoryManagerPolicy")
 VF = "intel.com/sriov_dpdk"
 NODE = {
     "numaNodes": [
@@ -74,7 +72,7 @@ def test_a_worked_example_gives_the_keps_scores_as_its_only_reason(number: int, 
 
 
 def test_the_values_and_the_annotation_agree_with_the_table_and_the_kubelet() -> None:
-    assert yaml_block("goal:") == STORIES[5].values
+    assert yaml_block("weights:")["config"] == STORIES[5].values["config"]
     profile = yaml_block("kind: PerformanceProfile")
     snippet = json.loads(profile["metadata"]["annotations"]["kubeletconfig.experimental"])
     assert snippet == {"topologyManagerScope": KUBELET["topologyManagerScope"]}
@@ -98,69 +96,14 @@ def test_nri_spreads_whole_pods_and_starts_a_larger_one() -> None:
     assert homes({"node": NODE, "placement": placement, "steps": steps}) == [[0], [1], [0, 1]]
 
 
-def checked(
-    running: list[dict[str, Any]], *filters: str, change: Any = None, **scenario: Any
-) -> list[list[int]]:
-    """Return the result of the page's check of sizes for these pods. ``filters`` are further ones of jq."""
-    text = json.dumps({"node": NODE, "kubelet": {}, "placement": {}, "running": running} | scenario)
-    given = ["--argjson", "change", json.dumps(change)] if change else []
-    for arguments in ([*given, "-f", PAGE.parent / "examples/pod-sizes.jq"], *([one] for one in filters)):
-        text = subprocess.check_output(["jq", *arguments], input=text, text=True)
-    return homes(json.loads(text))
-
-
-needs_jq = pytest.mark.skipif(not shutil.which("jq"), reason="needs jq")
-kubelets = pytest.mark.parametrize(
-    "kubelet",
-    [
-        {},
-        {"kubeReserved": {"cpu": "1", "memory": "2Gi"}, "topologyManagerPolicy": "best-effort"},
-        KUBELET | {"topologyManagerScope": "container"},
-    ],
-    ids=["defaults", "no static managers", "scope container"],
-)
-
-
-@needs_jq
-@kubelets
-def test_the_check_of_sizes_rejects_each_pod_that_is_larger_than_a_numa_node(kubelet: dict[str, Any]) -> None:
-    fitting = [pod("full", {"cpu": 20}, {"cpu": 11, VF: 4}, init={"cpu": 31})]
-    larger = [
-        pod("cpus", {"cpu": 20}, {"cpu": 20}),
-        pod("reserved-cpu", {"cpu": 32}),
-        pod("memory", {"memory": "30Gi"}, {"memory": "30Gi"}),
-        pod("reserved-memory", {"memory": "56Gi"}),
-        pod("hugepages", {"hugepages-1Gi": "5Gi"}, {"hugepages-1Gi": "5Gi"}),
-        pod("devices", {VF: 3}, {VF: 3}),
-        pod("sidecar", {"cpu": 20}, init={"cpu": 20, "restartPolicy": "Always"}) | {"namespace": "other"},
-    ]
-    assert checked(larger + fitting, kubelet=kubelet) == [[]] * len(larger) + [[0]]
-
-
-@needs_jq
-@kubelets
-def test_the_check_of_sizes_rejects_a_pod_that_fits_only_alone(kubelet: dict[str, Any]) -> None:
-    replicas = [pod(f"replica-{n}", {"cpu": 9}, {"cpu": 9}) for n in range(3)]
-    assert checked(replicas, kubelet=kubelet) == [[0], [1], []]
-
-
-@needs_jq
-@pytest.mark.parametrize(("scope", "expected"), [("pod", [0, 1]), ("container", [])])
-def test_the_check_of_a_change_keeps_the_nodes_other_settings(scope: str, expected: list[int]) -> None:
-    database = pod("database", {"cpu": 48, "memory": "80Gi"}, {"cpu": "100m"})
-    kubelet = KUBELET | {"topologyManagerPolicy": "none", "topologyManagerScope": scope}
-    assert checked([database], change={"topologyManagerPolicy": "restricted"}, kubelet=kubelet) == [expected]
-
-
 def test_each_boot_deletes_only_the_memory_managers_state() -> None:
     """Without the CPU manager's state, pods would change their NUMA nodes. e2e/guest boots with the rule."""
     assert BOOT_RULE.split() == ["r!", "/var/lib/kubelet/memory_manager_state"]
 
 
-@needs_jq
-def test_the_check_for_openshift_rejects_the_pods_without_whole_cores() -> None:
-    (whole_cores,) = re.findall(r"jq '([^']*full-pcpus-only[^']*)'", PAGE.read_text())
-    node = NODE | {"cpuTopology": {"cores": [f"{cpu}-{cpu + 1}" for cpu in range(0, 64, 2)]}}
-    pods = [pod("even", {"cpu": 4}), pod("odd", {"cpu": 3}), pod("init", {"cpu": 4}, init={"cpu": 1})]
-    assert checked(pods, node=node) == [[0]] * 3
-    assert checked(pods, whole_cores, node=node) == [[0], [], []]
+def test_the_pods_return_from_the_drain_with_the_marker() -> None:
+    """In another order they would miss the goal, or wait for a node with a daemon."""
+    steps = ("helm install", "label node worker-2", "label namespace", "drain", "start kubelet", "uncordon")
+    shown = list(commands(PAGE))
+    positions = [next(n for n, command in enumerate(shown) if step in command) for step in steps]
+    assert positions == sorted(positions)
