@@ -16,7 +16,7 @@ from itertools import combinations
 
 from numaplace.core.explain.remedies import CLAIM_REMEDY
 from numaplace.core.model.located import kinds_of
-from numaplace.core.model.mask import is_subset, mask_of, nodes_of, union_of, width
+from numaplace.core.model.mask import is_subset, mask_of, narrowest, nodes_of, union_of, width
 from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_memory
 from numaplace.core.model.text import listed
 from numaplace.core.placement.text import numa_text
@@ -58,8 +58,8 @@ def split_text(
             "kubectl numaplace report lists the pods to evict"
         )
     if view is not None and view.unbound_memory:
-        narrowest = room.narrowest_without_memory(most=split.needed)
-        with_room = [mask for mask in with_room if any(is_subset(one, mask) for one in narrowest)]
+        compared = room.narrowest_for(room.amounts.keys() - {MEMORY}, mask_of(snapshot.topology.nodes))
+        with_room = [mask for mask in with_room if any(is_subset(one, mask) for one in compared)]
     if not with_room:
         return (
             "Cause: the NUMA nodes that have its CPUs and devices lack free memory (other pods leave "
@@ -77,6 +77,11 @@ def split_text(
         return (
             f"{cause} the kubelet took CPUs or memory from other NUMA nodes than the devices'. "
             "Remedy: follow the advice of kubectl numaplace report, and recreate the pod"
+        )
+    if beside and all(width(room.narrowest_for(devices, mask)[0]) > width(beside) for mask in with_room):
+        return (
+            f"{cause} its devices would be divided there, so they stay together on {numa_text(beside)}. "
+            f"Remedy: {MAKE_ROOM}"
         )
     return (
         f"{cause} it was not chosen, for the reasons that follow. "
@@ -114,14 +119,9 @@ class _Room:
     def fits(self, resource: ResourceName, mask: int) -> bool:
         return self._free(resource, mask) >= self.amounts[resource]
 
-    def narrowest_without_memory(self, *, most: int) -> list[int]:
-        """Return the sets that ``core.pinning.fewest`` compares if the ordinary memory is not bound."""
-        names = self.amounts.keys() - {MEMORY}
-        for size in range(1, most + 1):
-            masks = map(mask_of, combinations(self._snapshot.topology.nodes, size))
-            if found := [mask for mask in masks if all(self.fits(name, mask) for name in names)]:
-                return found
-        return []
+    def narrowest_for(self, resources: Collection[ResourceName], within: int) -> list[int]:
+        """Return the narrowest sets that have room for these resources, as ``core.pinning.fewest`` does."""
+        return narrowest(0, within, lambda mask: all(self.fits(name, mask) for name in resources))
 
     def text(self, resource: ResourceName) -> str:
         """Return the free amounts as text, such as ``1 nvidia.com/gpu on NUMA 0, 1 on NUMA 1``."""

@@ -174,6 +174,20 @@ def test_room_that_would_split_the_cpus_is_no_remedy_for_unbound_memory(unbound:
     assert words in nri_cause(taken=(28, 5, 5), cpus={0, 1}, gib=40, on=(0, 1, 2), unbound=unbound)
 
 
+def test_room_that_would_divide_the_devices_is_no_remedy() -> None:
+    """NUMA nodes 1 and 2 have a VF and two of the four CPUs each. NUMA node 0 has two VFs and one CPU."""
+    cpus = {0: {0}, 1: {1, 2}, 2: {3, 4}, 3: {5}}
+    topology = NumaTopology(tuple(cpus), {node: frozenset(own) for node, own in cpus.items()})
+    vfs = [DeviceBlock(VF, (f"vf-{number}",), (node,)) for number, node in enumerate((0, 0, 1, 2))]
+    own = PodUse("ns", "p", (ContainerUse("main", tuple(vfs[:2]), frozenset({0, 1, 2, 3})),))
+    view = NodeView.of(topology, Allocatable(cpus=frozenset(range(6)), devices=tuple(vfs)), [own])
+    [split] = misaligned_in(own, view.snapshot, kinds={})
+    assert split_text(split, view.snapshot, ours={"cpu", VF}, view=view).startswith(
+        "Cause: there is room on NUMA 1,2, but its devices would be divided there, so they stay together on "
+        "NUMA 0."
+    )
+
+
 def test_devices_of_other_plugins_count_for_a_split() -> None:
     (note,) = told(use((VF, ("vf-5",)), (NIC, ("nic-0",))), Answers(lambda: 0.0))
     assert note.reason == "NUMASplit"
