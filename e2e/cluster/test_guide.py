@@ -20,7 +20,7 @@ from harness.waiters import until
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.pod import parse_amounts
 
-BY_PACK = r"\bpack: NUMA|\(strategy most-allocated\)"
+BY_PACK = r"\bpack: NUMA|\(goal pack\)"
 HEALTHY = r"(?m)^\d+ ok: no problem found$"
 FINDINGS = "kubectl numaplace doctor --all-nodes -o json || true"
 POLICIES = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies"

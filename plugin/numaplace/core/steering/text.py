@@ -187,7 +187,7 @@ def refusal_text(refusal: Refusal) -> str:
 
 
 def steered_text(mask: int, *, instead_of: WithoutSteering, strategy: Strategy) -> str:
-    """Return ``steered: NUMA 1 instead of NUMA 0 (least-allocated: NUMA 1 scores 12, NUMA 0 37)``."""
-    strategy = instead_of.strategy or strategy
-    why = f"{strategy}: {scores_text(instead_of.scores)}" if instead_of.scores else strategy
+    """Return ``steered: NUMA 1 instead of NUMA 0 (spread: NUMA 1 scores 12, NUMA 0 37)``."""
+    goal = (instead_of.strategy or strategy).goal
+    why = f"{goal}: {scores_text(instead_of.scores)}" if instead_of.scores else goal
     return f"steered: {numa_text(mask)} instead of {numa_text(instead_of.mask)} ({why})"

@@ -88,7 +88,7 @@ def test_where_and_why_and_what_it_would_have_been() -> None:
 def test_the_strategy_is_named_where_it_did_not_decide() -> None:
     answers = Answers(lambda: 0.0)
     (note,) = told(use((VF, answered(answers, Strategy.NONE))), answers)
-    assert note.message.endswith("lowest id: NUMA 0 (strategy none)")
+    assert note.message.endswith("lowest id: NUMA 0 (no goal)")
 
 
 def test_what_the_kubelet_chose_is_told_as_such() -> None:
@@ -230,5 +230,5 @@ def test_what_steering_changed_comes_before_what_was_left_to_choose() -> None:
         splits=(),
     )
     assert note.message.endswith(
-        "intel.com/vf: steered: NUMA 1 instead of NUMA 0 (least-allocated: NUMA 1 scores 12, NUMA 0 37)"
+        "intel.com/vf: steered: NUMA 1 instead of NUMA 0 (spread: NUMA 1 scores 12, NUMA 0 37)"
     )

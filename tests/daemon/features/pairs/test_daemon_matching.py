@@ -62,8 +62,7 @@ async def server(root, numa_nodes):
         (["G N", "(GN)"], "NUMA 1"),
         (
             ["(GN) (GN)", "(GN) (GN)"],
-            "the NUMA nodes with room were equally full, so it got the first: NUMA 0 "
-            "(strategy least-allocated)",
+            "the NUMA nodes with room were equally full, so it got the first: NUMA 0 (goal spread)",
         ),
     ],
 )

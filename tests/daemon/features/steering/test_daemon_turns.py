@@ -67,10 +67,8 @@ async def test_the_marker_steers_a_pod_without_devices_and_counts_nowhere(root, 
         assert MARKER not in json.dumps(state)
         await until(lambda: len(api.events) == 3)
         told = {event["involvedObject"]["name"]: event["message"] for event in api.events.values()}
-        assert "steered: NUMA 1 instead of NUMA 0 (least-allocated" in told["b"]
-        assert (
-            told["a"] == told["c"] == "Container main: on NUMA 0, where the kubelet and least-allocated agree"
-        )
+        assert "steered: NUMA 1 instead of NUMA 0 (spread" in told["b"]
+        assert told["a"] == told["c"] == "Container main: on NUMA 0, which already meets the goal spread"
         api.put({**(init := manifest(spec("early", init=(box("i", devices={MARKER: 1}),))))} | bound(init))
         await known(served, "early")
         assert json.loads((await served.page("/steering"))[1])["gate"]["markedInitContainers"] == [

@@ -12,7 +12,7 @@ from dataclasses import replace
 from numaplace.adapters.apiserver.events import Note
 from numaplace.core.explain.split import split_text
 from numaplace.core.model.mask import union_of, width
-from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.names import DeviceId, ResourceName, Strategy
 from numaplace.core.model.pod import Pod, PodOverride
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse, ids_by_resource
 from numaplace.core.model.prices import DELETION_PRICE
@@ -216,5 +216,6 @@ def _reasons(
 def _why(placement: Placement | None) -> str:
     if placement is None:
         return "chosen by the kubelet"
-    sentence = why(placement)
-    return sentence if placement.choice.rule is Rule.SCORE else f"{sentence} (strategy {placement.strategy})"
+    sentence, strategy = why(placement), placement.strategy
+    goal = strategy.goal if strategy is Strategy.NONE else f"goal {strategy.goal}"
+    return sentence if placement.choice.rule is Rule.SCORE else f"{sentence} ({goal})"

@@ -218,7 +218,7 @@ def _marker_notes(pod: Pod, turn: Turn, snapshot: Snapshot) -> Iterator[Note]:
         if otherwise := _without_steering(step, mask):
             text = steered_text(mask, instead_of=otherwise, strategy=step.strategy)
         elif mask and mask == step.decision.requests[0].wanted.mask:
-            text = f"on {numa_text(mask)}, where the kubelet and {step.strategy} agree"
+            text = f"on {numa_text(mask)}, which already meets the goal {step.strategy.goal}"
         else:
             continue
         subject = f"Container {step.container}" if step.container else "Pod"
