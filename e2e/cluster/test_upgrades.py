@@ -207,7 +207,8 @@ class Site:
 
 
 @pytest.fixture(scope="module")
-def site():
+def bare():
+    """The node, at first without the chart."""
     scratch = built("scratch")
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(
@@ -224,26 +225,26 @@ def site():
 
 
 @pytest.fixture
-def node(site):
+def node(bare):
     """The node with devices."""
-    relay = site.large.space.outside(Path("/var/lib/numaplace/device-plugins"))
+    relay = bare.large.space.outside(Path("/var/lib/numaplace/device-plugins"))
     relay.mkdir(mode=0o700, parents=True, exist_ok=True)
-    site.install(merged(values_for(site.large), DEVICES))
-    until((relay / "kubelet.sock").exists, "the relay", limit_seconds=300, detail=site.daemons)
-    plugin = PersonaProcess(NVIDIA, relay, site.large.space.folder)
+    bare.install(merged(values_for(bare.large), DEVICES))
+    until((relay / "kubelet.sock").exists, "the relay", limit_seconds=300, detail=bare.daemons)
+    plugin = PersonaProcess(NVIDIA, relay, bare.large.space.folder)
     try:
         plugin.start()
-        site.check()
-        yield site
+        bare.check()
+        yield bare
     finally:
         plugin.kill()
 
 
 @pytest.fixture
-def plain(site):
+def plain(bare):
     """The node with only the manual's values: no goal and no resources."""
-    site.install(values_for(site.large))
-    return site
+    bare.install(values_for(bare.large))
+    return bare
 
 
 @pytest.mark.timeout(600 + 180 * UPGRADES)
@@ -345,14 +346,14 @@ class PlainPods:
 
 
 @pytest.fixture
-def twin(site):
+def twin(bare):
     """A second node, without numaplace."""
     with (
         large_node("containerd", built("scratch"), number=2) as large,
-        kubelet(large.space, plane=site.plane, runtime_socket=large.runtime.socket),
+        kubelet(large.space, plane=bare.plane, runtime_socket=large.runtime.socket),
     ):
-        yield PlainPods(site.api, large)
-        until(lambda: not site.pods(), "the pods' deletion", limit_seconds=150)
+        yield PlainPods(bare.api, large)
+        until(lambda: not bare.pods(), "the pods' deletion", limit_seconds=150)
 
 
 def doctor(node):
