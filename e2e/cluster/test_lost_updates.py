@@ -122,6 +122,7 @@ class Lives:
             self.one_pod,
             self.several_pods,
             self.rolling_update,
+            self.coincidence,
             self.next_job,
             self.deletion,
             self.crash,
@@ -138,6 +139,13 @@ class Lives:
         if old := self._pick("Always"):
             self._twins.delete(old)
             self._create(workload(round(old.pod.most_cpus)))
+        return bool(old)
+
+    def coincidence(self) -> bool:
+        """A pod is deleted, and an unrelated one of any kind arrives at the same moment."""
+        if old := self._pick("Always"):
+            self._twins.delete(old)
+            self._create_some(1)
         return bool(old)
 
     def next_job(self) -> bool:
@@ -219,7 +227,7 @@ def test_ordinary_pods_need_few_connections_and_are_not_delayed(twins: StaticTwi
             twins.check()
             steps[step.__name__] += 1
             causes[step.__name__] += len(second_connections(twins)) - before
-            print(f"{lives.created} pods, {step.__name__}: {delays[-1]:.1f} s, {+causes}", flush=True)
+            print(f"{lives.created} pods, {step.__name__}: {delays[-1]:.1f} s, {dict(+causes)}", flush=True)
     blocked = second_connections(twins)[earlier:]
     print(f"{lives.created} pods in these steps: {dict(steps)}")
     print(
