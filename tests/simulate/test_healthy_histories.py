@@ -115,9 +115,10 @@ def test_the_warning_is_rare():
 def test_the_warning_is_rare_while_jobs_come_and_go(numa_nodes):
     """Jobs push the services' pods to the other NUMA nodes, and then end."""
     rates, options = {}, {"numa_nodes": numa_nodes, "cpus": 16}
-    for mix in sample(JOB_MIXES):
-        histories = (warnings_in(options, *JOB_MIXES[mix], seed=f"{mix} {seed}") for seed in range(part(1)))
+    seeds = range(max(part(1), 2))  # In fewer states, a single warning that lasts would exceed the limit.
+    for mix, workloads in JOB_MIXES.items():
+        histories = (warnings_in(options, *workloads, seed=f"{mix} {seed}") for seed in seeds)
         rates[mix] = fmean(chain.from_iterable(histories))
-        print(f"Jobs {mix}, {numa_nodes} NUMA nodes: {rates[mix]:.1%} of {part(1) * STATES} states")  # noqa: T201
+        print(f"Jobs {mix}, {numa_nodes} NUMA nodes: {rates[mix]:.1%} of {len(seeds) * STATES} states")  # noqa: T201
     assert fmean(rates.values()) < MOST_WARNINGS, rates
     assert part(1) < 10 or max(rates.values()) < MOST_WARNINGS, rates
