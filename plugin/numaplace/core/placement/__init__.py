@@ -10,7 +10,7 @@
   they decide the NUMA nodes. The NICs *follow* them.
 - A *site* is a position in the PCI tree. ``core.model.located.Port`` defines a *port*.
 
-For example, a node uses ``most-allocated``. Each of its four PCIe switches has a GPU, and a NIC with two VFs.
+For example, a node has the goal ``pack``. Each of its four PCIe switches has a GPU, and a NIC with two VFs.
 The devices in brackets are in use:
 
     NUMA node   0                        1
@@ -31,7 +31,7 @@ with the VF:
    scores the mean, 37. NUMA 0 is idle, and gets the lowest score, 1. NUMA 1 wins, and ``pick`` takes G3.
 6. The VF now has the role ``Follows``. ``matching`` chooses the NIC below the switch of G3, and ``pick``
    takes N3.0, which is the response. A container without a GPU would have got N2.1.
-7. The ``Placement`` has the ``reasons`` as data, and ``text`` turns them into the sentence "most-allocated:
+7. The ``Placement`` has the ``reasons`` as data, and ``text`` turns them into the sentence "pack:
    NUMA 1 scores 37, NUMA 0 1; without scores it would be NUMA 0; of the devices there, those nearest to the
    container's other devices".
 8. In the call for the GPU, N3.0 is allocated. G3 matches it best, so NUMA 1 wins before any score counts.
