@@ -356,8 +356,8 @@ def twin(bare):
         until(lambda: not bare.pods(), "the pods' deletion", limit_seconds=150)
 
 
-def doctor(node):
-    said = node.shell("kubectl numaplace doctor n1 2>&1 || true").out
+def doctor(node, flags=""):
+    said = node.shell(f"kubectl numaplace doctor n1 {flags} 2>&1 || true").out
     return re.sub(r"\n +(?! |kubectl)", " ", said)
 
 
@@ -431,7 +431,7 @@ def test_an_overlap_is_ended(plain):
     """
     node = plain
     pods, names = PlainPods(node.api, node.large), []
-    until(lambda: "is connected" in doctor(node), "the connection", limit_seconds=120)
+    until(lambda: "is connected" in doctor(node, "--verbose"), "the connection", limit_seconds=120)
     with node.large.holding(lambda: names.append(pods.create("shared"))):
         names.append(pods.create("exclusive", limits={"cpu": 2, "memory": "32Mi"}))
         exclusive = node.large.cpus(pods.container(names[1]))
