@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 
 import pytest
-from cluster_site import NODE, created, env_of
+from cluster_site import created, env_of
 from daemon_site import pod, until
 from nri_site import page
 from numaplace.adapters.nri import second_connection
@@ -46,7 +46,7 @@ class Site:
     def begin_deletion(self, name):
         metadata = {"namespace": "default", "name": name, "uid": f"uid-{name}"}
         metadata |= {"deletionTimestamp": "2100-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
-        spec = {"nodeName": NODE, "containers": [{"name": "main"}]}
+        spec = self.api.pods["default", name]["spec"]
         self.api.put({"metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
 
     async def remove(self, name):
@@ -121,6 +121,21 @@ async def test_a_container_gets_the_cpus_of_a_pod_that_it_has_avoided_once_that_
         await site.remove("job")
         await until(lambda: cpus(site.node, shared) == ALL)
         assert site.connections == 1
+
+
+@pytest.mark.parametrize("has_run", [False, True], ids=["never started", "stopped"])
+async def test_a_new_container_does_not_avoid_the_cpus_of_a_deleted_pod(site, has_run):
+    async with site.serving() as served:
+        old = await site.admit("old", 13)
+        if has_run:
+            await site.runtime.stop_container((await site.node.start(old, "main", size(13))).id)
+        site.begin_deletion("old")
+        web = await site.admit("web")
+        await until(lambda: served.knows("web"))
+        assert cpus(site.node, await site.node.start(web, "main", size(0))) == ALL
+        await site.remove("old")
+        await site.checked()
+    assert not site.connections
 
 
 async def test_the_cpus_of_a_crashed_container_are_worth_no_connection_until_its_pod_is_gone(site):

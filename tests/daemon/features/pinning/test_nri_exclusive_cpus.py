@@ -60,6 +60,7 @@ def plugin(sysfs: Path, log: EventLog | None = None) -> ExclusiveCpus:
         devices=DeviceNodes(node, NoLists(), Checkpoint(Path("none")), ours=lambda: ()),
         pods=SimpleNamespace(specs=NO_SPECS, has_source=False),
         may_be_stopping=lambda: True,
+        deleted=lambda: (),
         others_pin=lambda: "",
         report=NriReport(
             log or RecordedLog(), Metrics(version="t", clock=lambda: 0.0).nri, clock=lambda: 0.0

@@ -15,15 +15,15 @@ For example, the kubelet admits a logger and a router with 2 CPUs, and creates t
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Collection, Generator
 from contextlib import suppress
 
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.managers.memory.requests import is_placed
+from numaplace.core.model.names import PodKey
 from numaplace.core.pinning.ledger import Ledger, exclusive_bits
 from numaplace.core.pinning.lifecycle import without_finished
 from numaplace.core.state.attribution import Specs
-from numaplace.core.state.list_change import Entries
 from numaplace.daemon.features.pinning.holdings import Holdings
 from numaplace.daemon.features.pinning.running import RunningContainers
 from numaplace.util.deadline import Deadline
@@ -31,7 +31,7 @@ from numaplace.util.errors import PodRefusedError
 
 
 def reserving_for_pending(
-    holdings: Holdings, specs: Specs, *, listed: Entries, deadline: Deadline
+    holdings: Holdings, specs: Specs, *, listed: Collection[PodKey], deadline: Deadline
 ) -> Generator[None, None, None]:
     """Reserve CPUs for the admitted pods that will get exclusive ones, and have no holding yet.
 
@@ -60,6 +60,17 @@ def reserving_for_pending(
 def held_bits(ledger: Ledger) -> int:
     """Return the CPUs that numaplace has assigned or reserved."""
     return exclusive_bits(Ledger(ledger.holdings))
+
+
+def bits_to_avoid(holdings: Holdings, *, deleted: Collection[PodKey]) -> int:
+    """Return the CPUs that a new shared container avoids.
+
+    A deleted pod without containers starts no further one. If its CPUs were avoided, their release a second
+    later would need an update that no response may carry.
+    """
+    ledger, of_pod = holdings.ledger, holdings.running.of_pod
+    over = {uid for uid, key in holdings.lives.names.items() if key in deleted and not of_pod(uid)}
+    return held_bits(ledger.without([key for key in ledger.holdings if key[0] in over]))
 
 
 def stop_avoiding(containers: RunningContainers, ledger: Ledger, *, effective: Ledger) -> bool:

@@ -34,7 +34,7 @@ from numaplace.core.pinning.ledger import Holding, Ledger, exclusive_bits, share
 from numaplace.core.pinning.lifecycle import named
 from numaplace.core.pinning.restore import RunningContainer, foreign_holding, restore, with_idle, within
 from numaplace.daemon.features.pinning.applied import other_cpus
-from numaplace.daemon.features.pinning.bursts import held_bits, reserving_for_pending, stop_avoiding
+from numaplace.daemon.features.pinning.bursts import bits_to_avoid, reserving_for_pending, stop_avoiding
 from numaplace.daemon.features.pinning.crio import as_they_run, is_partitioned, since_creation
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
 from numaplace.daemon.features.pinning.harm import harmful_to_delay
@@ -84,7 +84,8 @@ class ExclusiveCpus(Plugin):
 
     ``sysfs`` is the path of the host's sysfs. While ``others_pin`` returns a reason, the kubelet manages
     cpusets and this plugin changes nothing. ``required`` is the setting ``nri.requireExclusiveCPUs``.
-    ``may_be_stopping`` returns false only if the API server is known to have no terminating pod.
+    ``deleted`` returns the known terminating pods. ``may_be_stopping`` is false only if there is certainly
+    no such pod.
 
     A holding is *foreign* if another component has set the container's cpuset. A pod is *idle* if it has a
     holding but no running container.
@@ -100,6 +101,7 @@ class ExclusiveCpus(Plugin):
         pods: PodSpecs,
         others_pin: Callable[[], str],
         may_be_stopping: Callable[[], bool],
+        deleted: Callable[[], Collection[PodKey]],
         report: NriReport,
         clock: Callable[[], float],
         required: bool = False,
@@ -111,6 +113,7 @@ class ExclusiveCpus(Plugin):
         self._pods = pods
         self._others_pin = others_pin
         self._may_be_stopping = may_be_stopping
+        self._deleted = deleted
         self._report = report
         self._clock = clock
         self._required = required
@@ -280,9 +283,9 @@ class ExclusiveCpus(Plugin):
         self.holdings.fit(running, spec, until_seconds=self._clock() + PLAN_SECONDS, may_fail=self._required)
         holding = self.ledger.holdings.get(running.key) or Holding()
         if self._lends and not holding.cpu_bits:
-            specs, listed = self._pods.specs, self._node.now.listed.entries
+            specs, listed = self._pods.specs, self._node.now.listed.entries.keys() - self._deleted()
             await in_slices(reserving_for_pending(holdings, specs, listed=listed, deadline=deadline))
-            running.avoided_bits = held_bits(self.ledger)
+            running.avoided_bits = bits_to_avoid(holdings, deleted=self._deleted())
         beside_bits = self._running.beside(self._effective()).get(running.key, 0) if running.follows else 0
         if holding.cpu_bits or holding.memory or beside_bits:
             # Report after the response has been sent.
