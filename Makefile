@@ -137,9 +137,11 @@ e2e-cluster-guide_34: $(STAMP)
 	kubelet=$$(e2e/kubelet/get.sh 1.34) && NUMAPLACE_KUBELET=$$kubelet NUMAPLACE_E2E_SERVERS=1.34 \
 	NUMAPLACE_E2E_SUITE=guide_34 e2e/cluster/run.sh --guide -k 'readme or installation_guide'
 
+# Two runs, because a run has room for one control plane.
 e2e-cluster-containerd_%: $(STAMP)
 	NUMAPLACE_E2E_CONTAINERD=$* NUMAPLACE_E2E_SUITE=containerd_$* e2e/cluster/run.sh --runtimes \
-	test_lost_updates.py test_upgrades.py::test_an_overlap_is_ended
+	test_upgrades.py::test_an_overlap_is_ended
+	NUMAPLACE_E2E_CONTAINERD=$* NUMAPLACE_E2E_SUITE=lost_updates_$* e2e/cluster/run.sh --lost_updates
 
 # The suites that depend on the kubelet, on each tested version; KUBELETS="1.31 1.38" selects some (e2e/README.md).
 e2e-kubelets: $(STAMP)
