@@ -118,6 +118,10 @@ class Allocator:
         """Return these NUMA nodes, and the others of their sockets."""
         return mask | self.mask_of_cpus(self.cpu.topology.bits_in_sockets_of(nodes_of(mask)))
 
+    def count_sockets(self, mask: int) -> int:
+        """Count the sockets of these NUMA nodes. A NUMA node without CPUs is on no socket."""
+        return len(self.cpu.topology.sockets_of(nodes_of(mask)))
+
     def remoteness(self, mask: int, node: int) -> tuple[int, ...]:
         """Return a key that sorts the mask's NUMA nodes first, then their sockets', and then by distance.
 

@@ -5,15 +5,13 @@ intersects unequal masks, and its result may have no room at all. For example, 4
 32, and 64 GiB need one. The CPUs' hint 0-2 and the memory's hint 0-1 then merge to 0-1, which may be full.
 
 So the planner considers only the sets of NUMA nodes that hold all CPUs, devices, hugepages and bound memory
-of the request. The leading devices (``near``) come first, and get as few NUMA nodes as possible: their
-*seat*. Only devices without any local CPU may get more (``_with_cpus``). Around each possible seat, all else
-comes from the nearest NUMA nodes that have room, and from as few of those as possible. A request without
+of the request. The leading devices come first, and get a seat (``seats``). Around each possible seat, all
+else comes from the nearest NUMA nodes that have room, and from as few of those as possible. A request without
 devices has no seat, and takes the fewest NUMA nodes.
 
 Each of these criteria then breaks the ties of those above it:
 
-1. No *far* seat: one that lacks the hugepages or bound memory on its own sockets, and needs more sockets than
-   another seat.
+1. No far seat.
 2. The most CPUs on the seat and on its sockets, and then the hugepages and bound memory on the seat.
 3. The fewest NUMA nodes, and then the fewest sockets.
 4. Unbound memory, which Linux takes from other NUMA nodes if necessary: the fewest NUMA nodes and sockets
@@ -26,15 +24,15 @@ A machine has at most 1,023 sets (``allocator.MAX_PINNED_NUMA_NODES``), and 252 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cache, partial
-from itertools import accumulate, groupby
-from operator import or_
 
-from numaplace.core.model.mask import mask_of, narrowest, nodes_of, union_of, width
-from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_memory
+from numaplace.core.model.mask import mask_of, narrowest, union_of, width
+from numaplace.core.model.names import MEMORY, ResourceName
 from numaplace.core.pinning.allocator import Allocator
+from numaplace.core.pinning.offers import Offer, Unbound, hold
+from numaplace.core.pinning.seats import rank_seats, sets_around, with_cpus
 from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.topology_manager.compare import Criteria, Rule, best_of, compare
 from numaplace.core.topology_manager.hint import Hint
@@ -42,35 +40,6 @@ from numaplace.core.topology_manager.numa import average_distance
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.core.topology_manager.score import aggregate
 from numaplace.core.topology_manager.select import Selection
-
-
-class Offer:
-    """One resource's hints, for any set of NUMA nodes.
-
-    The hints of a resource name only NUMA nodes that have it. With GPUs on NUMA node 1 alone, the hint for
-    NUMA node 1 also stands for the set 0-1.
-    """
-
-    def __init__(self, hints: Sequence[Hint]) -> None:
-        self._by_mask = {hint.mask: hint for hint in hints if hint.mask}
-        self.nodes = union_of(self._by_mask)
-
-    def hint(self, mask: int) -> Hint | None:
-        """Return ``None`` if these NUMA nodes cannot hold the request."""
-        return self._by_mask.get(mask & self.nodes)
-
-
-@dataclass(frozen=True, slots=True)
-class Unbound:
-    """A request for ordinary memory that may come from any NUMA node, and the free bytes of each."""
-
-    offer: Offer
-    size_bytes: int
-    free_bytes: Mapping[int, int]
-
-    def remote_bytes(self, mask: int) -> int:
-        local = sum(self.free_bytes.get(node, 0) for node in nodes_of(mask))
-        return 0 if self.offer.hint(mask) else max(self.size_bytes - local, 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,13 +72,13 @@ def fewest(
     ``near.divide_cpus``.
     """
     leaders = [offers[name] for name in leading]
-    narrowest_seats = narrowest(0, union_of(one.nodes for one in leaders), partial(_hold, leaders))
+    narrowest_seats = narrowest(0, union_of(one.nodes for one in leaders), partial(hold, leaders))
     if narrowest_seats:
-        seats = _with_cpus(allocator, narrowest_seats, leaders=leaders, cpus=cpus)
-        around = {seat: _around(allocator, seat | home, offers, cpus) for seat in seats}
+        seats = with_cpus(allocator, narrowest_seats, leaders=leaders, cpus=cpus)
+        around = {seat: sets_around(allocator, seat | home, offers, cpus) for seat in seats}
     else:
         nodes = union_of(offer.nodes for offer in offers.values())
-        around = {0: narrowest(home, nodes, partial(_hold, offers.values()))}
+        around = {0: narrowest(home, nodes, partial(hold, offers.values()))}
     masks = sorted({mask for sets in around.values() for mask in sets})
     if not masks:
         return None
@@ -126,7 +95,7 @@ def fewest(
     extent = cache(partial(_extent, allocator))
     near: list[int] = []
     if narrowest_seats:
-        near, ranks = _rank_seats(allocator, around, offers=offers, cpus=cpus)
+        near, ranks = rank_seats(allocator, around, offers=offers, cpus=cpus)
         keep_least(ranks.__getitem__, Rule.CLOSEST)
         keep_least(lambda mask: (width(mask),), Rule.NARROWEST)
     keep_least(extent, Rule.CLOSEST)
@@ -154,74 +123,6 @@ def fewest(
     )
 
 
-def _hold(offers: Iterable[Offer], mask: int) -> bool:
-    return all(offer.hint(mask) for offer in offers)
-
-
-def _with_cpus(allocator: Allocator, seats: list[int], *, leaders: list[Offer], cpus: LocalCpus) -> list[int]:
-    """Return the seats, or wider ones if these have no CPU, and too few on their sockets.
-
-    For example, NUMA node 0 has both GPUs and no free CPU, and 16 of the 48 CPUs would be on the other
-    socket. NUMA nodes 2 and 3 of that socket have a GPU each, and all 48 CPUs.
-    """
-    if any(cpus.within(one) or cpus.within(allocator.on_sockets_of(one)) == cpus.requested for one in seats):
-        return seats
-    sockets = min(_extent(allocator, seat)[1] for seat in seats)
-
-    def has_all(mask: int) -> bool:
-        return (
-            _hold(leaders, mask)
-            and cpus.within(mask) == cpus.requested
-            and _extent(allocator, mask)[1] <= sockets
-        )
-
-    return narrowest(0, cpus.mask & union_of(one.nodes for one in leaders), has_all) or seats
-
-
-def _rank_seats(
-    allocator: Allocator,
-    around: Mapping[int, Sequence[int]],
-    *,
-    offers: Mapping[ResourceName, Offer],
-    cpus: LocalCpus,
-) -> tuple[list[int], dict[int, tuple[int, ...]]]:
-    """Return the seats that are not far, and the rank of each set by the first two criteria."""
-
-    def lacks_memory(mask: int) -> bool:
-        return not all(offer.hint(mask) for name, offer in offers.items() if is_memory(name))
-
-    sockets = {seat: min(_extent(allocator, one)[1] for one in sets) for seat, sets in around.items() if sets}
-    least, near, ranks = min(sockets.values()), [], dict[int, tuple[int, ...]]()
-    for seat, count in sockets.items():
-        beside = allocator.on_sockets_of(seat)
-        if not (is_far := count > least and lacks_memory(beside)):
-            near.append(seat)
-        rank = is_far, -cpus.within(seat) - cpus.within(beside), lacks_memory(seat)
-        ranks |= {mask: min(rank, ranks.get(mask, rank)) for mask in around[seat]}
-    return near, ranks
-
-
-def _around(
-    allocator: Allocator, seat: int, offers: Mapping[ResourceName, Offer], cpus: LocalCpus
-) -> list[int]:
-    """Return the narrowest sets that include the seat, and have each resource as near to it as possible.
-
-    For example, a VF on NUMA node 1 needs 8 CPUs. Its socket has 2 free CPUs on NUMA node 0, and 4 on NUMA
-    node 3. The sets then have those three NUMA nodes, and one of the other socket for the remaining CPUs.
-    """
-    remoteness = partial(allocator.remoteness, seat)
-    rings = groupby(sorted(allocator.topology.nodes, key=remoteness), key=remoteness)
-    areas = list(accumulate((mask_of(ring) for _, ring in rings), or_))
-    reach = {name: next(filter(offer.hint, areas), 0) for name, offer in offers.items()}
-    nearer = (area for area in areas if area < reach.get(CPU, 0))
-    used_up = max(nearer, default=0) & cpus.mask
-    return narrowest(
-        seat | used_up,
-        union_of(reach.values()),
-        lambda mask: all(offer.hint(mask & reach[name]) for name, offer in offers.items()),
-    )
-
-
 def widened(allocator: Allocator, mask: int, holds: Callable[[int], object], *, within: int = 0) -> int:
     """Add as few NUMA nodes to ``mask`` as its memory needs, and then as few sockets; 0 if none suffice.
 
@@ -239,9 +140,7 @@ def widened(allocator: Allocator, mask: int, holds: Callable[[int], object], *, 
 
 
 def _extent(allocator: Allocator, mask: int) -> tuple[int, int]:
-    """Count the NUMA nodes and their sockets. A NUMA node without CPUs is on no socket."""
-    sockets_in = allocator.cpu.topology.sockets_in_numa
-    return width(mask), len({socket for node in nodes_of(mask) for socket, _ in sockets_in.get(node, ())})
+    return width(mask), allocator.count_sockets(mask)
 
 
 def _score(offers: Mapping[ResourceName, Offer], mask: int, options: PolicyOptions) -> int:

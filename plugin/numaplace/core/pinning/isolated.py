@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from numaplace.core.managers.cpu.state import CpuState
+from numaplace.core.managers.cpu.static import exclusive_cpus, pod_exclusive_cpus
 from numaplace.core.model.names import HUGEPAGES_PREFIX, MARKER, is_extended_resource
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
@@ -44,10 +45,19 @@ def fewest_isolated(allocator: Allocator, free_bits: int, wanted: int, *, mask: 
     return others | allocator.cpu.choose(CpuState(rest), missing, near, reusable=0)
 
 
-def balanced_state(
-    allocator: Allocator, state: CpuState, pod: Pod, wanted: int, *, mask: int = 0
+def offered_state(
+    allocator: Allocator,
+    state: CpuState,
+    pod: Pod,
+    container: Container | None = None,
+    *,
+    has_device: bool = False,
+    mask: int = 0,
 ) -> CpuState:
-    """Return the state in which only the CPUs of ``fewest_isolated`` are free or reusable."""
+    """Return the state without the isolated CPUs that the container, or else the pod, should not get."""
+    if not (allocator.isolated_bits and needs_balancing(pod, container, has_device=has_device)):
+        return state
+    wanted = exclusive_cpus(pod, container) if container else pod_exclusive_cpus(pod)
     free = allocator.cpu.available_bits(state) | state.reusable(pod.uid)
     withheld = free & ~fewest_isolated(allocator, free, wanted, mask=mask)
     return replace(

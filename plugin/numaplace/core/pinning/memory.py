@@ -24,8 +24,9 @@ from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import PlannedDevices
-from numaplace.core.pinning.fewest import Offer, Unbound, widened
+from numaplace.core.pinning.fewest import widened
 from numaplace.core.pinning.ledger import Holding, Ledger, bound_nodes, memory_state
+from numaplace.core.pinning.offers import Offer, Unbound
 from numaplace.core.topology_manager.hint import Hint
 
 

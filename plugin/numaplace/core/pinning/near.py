@@ -20,7 +20,7 @@ from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import PlannedDevices
-from numaplace.core.pinning.isolated import balanced_state, needs_balancing
+from numaplace.core.pinning.isolated import offered_state
 from numaplace.core.pinning.ledger import Ledger, cpu_state
 from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.topology_manager.hint import Hint
@@ -33,9 +33,7 @@ def free_cpus(allocator: Allocator, ledger: Ledger, pod: Pod) -> dict[int, int]:
     """
     if not allocator.settings.cpus_follow:
         return {}
-    state = cpu_state(allocator, ledger.released(pod.uid))
-    if allocator.isolated_bits and needs_balancing(pod):
-        state = balanced_state(allocator, state, pod, pod_exclusive_cpus(pod))
+    state = offered_state(allocator, cpu_state(allocator, ledger.released(pod.uid)), pod)
     return _by_node(allocator, state.default_bits)
 
 
@@ -57,13 +55,11 @@ class NearCpus(StatefulProvider[CpuState]):
         self._offered, self._wanted = self.state, 0
 
     def container_hints(self, pod: Pod, container: Container) -> Hints:
-        self._wanted = exclusive_cpus(pod, container)
-        self._offered = self._offer(pod, container, self._wanted)
+        self._offered, self._wanted = self._offer(pod, container), exclusive_cpus(pod, container)
         return self.policy.container_hints(self._offered, pod, container)
 
     def pod_hints(self, pod: Pod) -> Hints:
-        self._wanted = pod_exclusive_cpus(pod)
-        self._offered = self._offer(pod, None, self._wanted)
+        self._offered, self._wanted = self._offer(pod, None), pod_exclusive_cpus(pod)
         return self.policy.pod_hints(self._offered, pod)
 
     @property
@@ -71,15 +67,12 @@ class NearCpus(StatefulProvider[CpuState]):
         free = self._allocator.cpu.available_bits(self._offered) | self._offered.reuse_bits
         return LocalCpus(self._wanted, _by_node(self._allocator, free))
 
-    def _offer(self, pod: Pod, container: Container | None, wanted: int, *, mask: int = 0) -> CpuState:
-        """Return the state without the CPUs that the container, or else the pod, should not get."""
-        if not (wanted and self._allocator.isolated_bits):
-            return self.state
-        devices, containers = self._devices, [container] if container else pod.in_order
+    def _offer(self, pod: Pod, container: Container | None, *, mask: int = 0) -> CpuState:
+        # Counting the devices takes time, and matters only for isolated CPUs.
+        devices = self._devices if self._allocator.isolated_bits else None
+        containers = [container] if container else pod.in_order
         has_device = devices is not None and any(map(devices.leaders, containers))
-        if not needs_balancing(pod, container, has_device=has_device):
-            return self.state
-        return balanced_state(self._allocator, self.state, pod, wanted, mask=mask)
+        return offered_state(self._allocator, self.state, pod, container, has_device=has_device, mask=mask)
 
     def allocate(self, pod: Pod, container: Container, affinity: Hint) -> None:
         allocator, cpu, key = self._allocator, self._allocator.cpu, (pod.uid, container.name)
@@ -91,7 +84,7 @@ class NearCpus(StatefulProvider[CpuState]):
         devices = self._devices if allocator.settings.cpus_follow else None
         leaders = devices.leaders(container) if devices else Counter[int]()
         leaders = leaders or Counter(() if within == self._home else nodes_of(self._home))
-        state = self._offer(pod, container, wanted, mask=mask_of(leaders) or within)
+        state = self._offer(pod, container, mask=mask_of(leaders) or within)
         reusable = state.reusable(pod.uid)
         available = allocator.usable_of(cpu.available_bits(state) | reusable)
         if leaders and wanted <= available.bit_count():

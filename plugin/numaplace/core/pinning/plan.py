@@ -25,15 +25,16 @@ from functools import partial
 
 from numaplace.core.managers.admission import Decision, HintProvider, Hints, Outcome, Scope, admit
 from numaplace.core.managers.cpu.static import exclusive_cpus
-from numaplace.core.model.mask import nodes_of, width
+from numaplace.core.model.mask import width
 from numaplace.core.model.names import CPU, MEMORY, IdsByResource, ResourceName, is_extended_resource
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.devices import Devices, HeldDevices, PlannedDevices
-from numaplace.core.pinning.fewest import Fewest, Offer, fewest
+from numaplace.core.pinning.fewest import Fewest, fewest
 from numaplace.core.pinning.ledger import Holding, Ledger, cpu_state
 from numaplace.core.pinning.memory import NearMemory
 from numaplace.core.pinning.near import NearCpus
+from numaplace.core.pinning.offers import Offer
 from numaplace.core.prediction.rejection import rejection_text
 from numaplace.core.topology_manager.compare import best_of, criteria_for
 from numaplace.core.topology_manager.fast_merge import DEFAULT_LIMITS, Limits
@@ -312,7 +313,7 @@ class _Admission:
         lasting = (one.name for one in self._pod.in_order if one.kind is not ContainerKind.INIT)
         hints = [self.outcome.affinities[name] for name in lasting]
         unaligned = sum(not one.preferred for one in hints)
-        sockets = sum(len(self._allocator.cpu.topology.sockets_of(nodes_of(one.mask or 0))) for one in hints)
+        sockets = sum(self._allocator.count_sockets(one.mask or 0) for one in hints)
         nodes = sum(width(one.mask or 0) for one in hints)
         return 0, len(self._lacking), unaligned, sockets, nodes, self._looks_ahead != bool(unaligned)
 

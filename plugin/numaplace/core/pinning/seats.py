@@ -1,0 +1,83 @@
+"""Finds and ranks the seats of a request that has no aligned place (``fewest``).
+
+A *seat* is a set of NUMA nodes for the leading devices (``near``). It is as narrow as possible, except for
+devices without any local CPU (``with_cpus``). A seat is *far* if it lacks the hugepages or bound memory on
+its own sockets, and needs more sockets than another seat.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from itertools import accumulate, groupby
+from operator import or_
+
+from numaplace.core.model.mask import mask_of, narrowest, union_of
+from numaplace.core.model.names import CPU, ResourceName, is_memory
+from numaplace.core.pinning.allocator import Allocator
+from numaplace.core.pinning.offers import Offer, hold
+from numaplace.core.placement.leading import LocalCpus
+
+
+def with_cpus(allocator: Allocator, seats: list[int], *, leaders: list[Offer], cpus: LocalCpus) -> list[int]:
+    """Return the seats, or wider ones if these have no CPU, and too few on their sockets.
+
+    For example, NUMA node 0 has both GPUs and no free CPU, and 16 of the 48 CPUs would be on the other
+    socket. NUMA nodes 2 and 3 of that socket have a GPU each, and all 48 CPUs.
+    """
+    if any(cpus.within(one) or cpus.within(allocator.on_sockets_of(one)) == cpus.requested for one in seats):
+        return seats
+    sockets = min(allocator.count_sockets(seat) for seat in seats)
+
+    def has_all(mask: int) -> bool:
+        return (
+            hold(leaders, mask)
+            and cpus.within(mask) == cpus.requested
+            and allocator.count_sockets(mask) <= sockets
+        )
+
+    return narrowest(0, cpus.mask & union_of(one.nodes for one in leaders), has_all) or seats
+
+
+def rank_seats(
+    allocator: Allocator,
+    around: Mapping[int, Sequence[int]],
+    *,
+    offers: Mapping[ResourceName, Offer],
+    cpus: LocalCpus,
+) -> tuple[list[int], dict[int, tuple[int, ...]]]:
+    """Return the seats that are not far, and the rank of each set by the first two criteria of ``fewest``."""
+
+    def lacks_memory(mask: int) -> bool:
+        return not all(offer.hint(mask) for name, offer in offers.items() if is_memory(name))
+
+    sockets = {seat: min(map(allocator.count_sockets, sets)) for seat, sets in around.items() if sets}
+    least, near, ranks = min(sockets.values()), [], dict[int, tuple[int, ...]]()
+    for seat, count in sockets.items():
+        beside = allocator.on_sockets_of(seat)
+        if not (is_far := count > least and lacks_memory(beside)):
+            near.append(seat)
+        rank = is_far, -cpus.within(seat) - cpus.within(beside), lacks_memory(seat)
+        ranks |= {mask: min(rank, ranks.get(mask, rank)) for mask in around[seat]}
+    return near, ranks
+
+
+def sets_around(
+    allocator: Allocator, seat: int, offers: Mapping[ResourceName, Offer], cpus: LocalCpus
+) -> list[int]:
+    """Return the narrowest sets that include the seat, and have each resource as near to it as possible.
+
+    For example, a VF on NUMA node 1 needs 8 CPUs. Its socket has 2 free CPUs on NUMA node 0, and 4 on NUMA
+    node 3. The sets then have those three NUMA nodes, and one of the other socket for the remaining CPUs.
+    """
+    remoteness = partial(allocator.remoteness, seat)
+    rings = groupby(sorted(allocator.topology.nodes, key=remoteness), key=remoteness)
+    areas = list(accumulate((mask_of(ring) for _, ring in rings), or_))
+    reach = {name: next(filter(offer.hint, areas), 0) for name, offer in offers.items()}
+    nearer = (area for area in areas if area < reach.get(CPU, 0))
+    used_up = max(nearer, default=0) & cpus.mask
+    return narrowest(
+        seat | used_up,
+        union_of(reach.values()),
+        lambda mask: all(offer.hint(mask & reach[name]) for name, offer in offers.items()),
+    )
