@@ -187,6 +187,41 @@ async def test_the_steps_name_the_nodes_files(ask: Site, root: Path) -> None:
     assert "tmpfiles" not in (await ask(EKS, change={"topologyManagerPolicy": "best-effort"})).err
 
 
+def runs_on(ask: Site, image: str) -> None:
+    info = {"kubeletVersion": "v1.34.0", "osImage": image}
+    ask.api.objects.by_path["/api/v1/nodes/n1"] = {"status": {"nodeInfo": info}}
+
+
+@pytest.mark.parametrize(
+    ("image", "place"),
+    [
+        ("Talos (v1.11.2)", "machine.kubelet.extraConfig"),
+        ("Bottlerocket OS 1.26.1 (aws-k8s-1.31)", "settings.kubernetes"),
+    ],
+)
+async def test_memory_is_not_pinned_where_a_reboot_could_stop_the_kubelet(ask: Site, image, place) -> None:
+    runs_on(ask, image)
+    result = await ask(KUBEADM)
+    unpinned = {key: value for key, value in STORIES.items() if key != "memoryManagerPolicy"}
+    assert (result.code, read_yaml(result.out)) == (0, HEADER | unpinned | {"systemReserved": {"cpu": "1"}})
+    assert "align only CPUs and devices" in result.err
+    assert place in result.err
+    assert "tmpfiles" not in result.err
+
+
+async def test_pinned_memory_on_talos_gets_a_note_instead_of_an_impossible_step(ask: Site) -> None:
+    runs_on(ask, "Talos (v1.11.2)")
+    pinned = STORIES | reserved("993Mi")
+    for result in (await ask(EKS, change=pinned), await ask(EKS | pinned)):
+        assert (result.code, "Set it to None" in result.err, "tmpfiles" in result.err) == (0, True, False)
+    assert "Talos cannot" not in (await ask(EKS, change={"maxPods": 5})).err
+
+
+async def test_memory_is_pinned_on_another_operating_system(ask: Site) -> None:
+    runs_on(ask, "Ubuntu 24.04.1 LTS")
+    assert read_yaml((await ask(KUBEADM)).out) == HEADER | STORIES | DEFAULTS["kubeadm"][1]
+
+
 async def test_each_rejected_pod_is_named_instead_of_the_steps(ask: Site) -> None:
     sizes = [("5", "1Gi"), ("1", "32Gi"), ("3", "1Gi"), ("3", "1Gi"), ("2", "1Gi")]
     result = await ask(EKS, pods=[{"cpu": cpu, "memory": memory} for cpu, memory in sizes])

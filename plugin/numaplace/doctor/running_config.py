@@ -1,4 +1,4 @@
-"""Reads the running kubelet's configuration from its endpoint ``/configz``.
+"""Reads the running kubelet's configuration from its endpoint ``/configz``, and from its Node.
 
 The command that calls this module needs the daemon's credentials, which it has in the daemon's pod.
 """
@@ -11,7 +11,7 @@ from contextlib import closing
 
 from numaplace import __version__
 from numaplace.adapters.apiserver.client import ApiClient
-from numaplace.adapters.apiserver.configz import fetch_configz, fetch_reserved_bytes
+from numaplace.adapters.apiserver.configz import ReportedHost, fetch_configz, fetch_host
 from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV, find_credentials
 from numaplace.adapters.kubelet.config.read import KubeletFact, settings_of
 from numaplace.config.schema import ClusterMode, Config
@@ -40,14 +40,14 @@ async def read_configz(config: Config, env: Mapping[str, str]) -> KubeletFact:
     return KubeletFact(settings_of(document), document, (f"configz of node {name}",))
 
 
-async def read_reserved_bytes(config: Config, env: Mapping[str, str]) -> int | None:
-    """Return the memory that the running kubelet reserves according to its Node; ``None`` if unknown."""
+async def read_host(config: Config, env: Mapping[str, str]) -> ReportedHost:
+    """Return the facts that the kubelet reports in its Node. They are empty if the Node cannot be read."""
     name = env.get(NODE_NAME_ENV)
     if not name or config.cluster.enabled is ClusterMode.OFF:
-        return None
+        return ReportedHost()
     try:
         with closing(ApiClient(find_credentials(env), user_agent=f"numaplace/{__version__}")) as client:
             async with asyncio.timeout(CONFIGZ_SECONDS):
-                return await fetch_reserved_bytes(client, name)
+                return await fetch_host(client, name)
     except (InputError, PeerError, TimeoutError):
-        return None
+        return ReportedHost()

@@ -43,8 +43,16 @@ class ReportedVersion(NamedTuple):
     heartbeat_seconds: int | None
 
 
-class _NodeInfo(msgspec.Struct):
-    kubelet_version: str = msgspec.field(name="kubeletVersion")
+class ReportedHost(NamedTuple):
+    """A Node's operating system, and the memory that its kubelet keeps from pods; ``None`` if unknown."""
+
+    os_image: str = ""
+    reserved_bytes: int | None = None
+
+
+class _NodeInfo(msgspec.Struct, rename="camel"):
+    kubelet_version: str
+    os_image: str = ""
 
 
 class _Address(msgspec.Struct):
@@ -214,11 +222,8 @@ async def fetch_extended_resources(client: ApiClient, node_name: str) -> Amounts
     return amounts
 
 
-async def fetch_reserved_bytes(client: ApiClient, node_name: str) -> int:
-    """Return the memory that the kubelet keeps from pods, by its reservations and its hard threshold.
-
-    Needs ``get`` on ``nodes``; raises ``PeerError``.
-    """
+async def fetch_host(client: ApiClient, node_name: str) -> ReportedHost:
+    """Needs ``get`` on ``nodes``; raises ``PeerError``."""
     status = await _fetch_status(client, node_name)
     pages = [size for name, size in status.capacity.items() if name.startswith(HUGEPAGES_PREFIX)]
     try:
@@ -226,9 +231,9 @@ async def fetch_reserved_bytes(client: ApiClient, node_name: str) -> int:
             int(parse_quantity(str(size)))
             for size in (status.capacity[MEMORY], status.allocatable[MEMORY], *pages)
         )
-    except (KeyError, ValueError) as exc:
-        raise PeerError(f"the status of node {node_name} has no valid amount of memory") from exc
-    return total - sum(others)
+    except (KeyError, ValueError):
+        return ReportedHost(status.node_info.os_image)
+    return ReportedHost(status.node_info.os_image, total - sum(others))
 
 
 async def _fetch_status(client: ApiClient, node_name: str) -> _Status:

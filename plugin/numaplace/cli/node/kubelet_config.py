@@ -11,7 +11,7 @@ from pathlib import Path
 
 from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV
 from numaplace.adapters.kubelet.config.aligning import aligning, changes, reserved_bytes, with_thresholds
-from numaplace.adapters.kubelet.config.distributions import distribution_of, kubelet_root
+from numaplace.adapters.kubelet.config.distributions import Distribution, distribution_of, kubelet_root
 from numaplace.adapters.kubelet.config.flags import FLAGS
 from numaplace.adapters.kubelet.config.patch import HEADER, patched
 from numaplace.adapters.kubelet.config.state_files import CPU_FILE, MEMORY_FILE
@@ -21,11 +21,10 @@ from numaplace.cli.console import Console, add_config_option, command_parser
 from numaplace.cli.output.table import filled
 from numaplace.cli.pod.manifest import manifest_text
 from numaplace.cli.simulation.live import read_live_node
-from numaplace.config.schema import Config
 from numaplace.config.yamlfile.document import yaml_comment, yaml_text
 from numaplace.core.model.prices import KUBELET_STEPS, SLOW_ADMISSIONS, STATIC_MEMORY_AT_BOOT
 from numaplace.core.model.text import counted
-from numaplace.doctor.running_config import read_reserved_bytes
+from numaplace.doctor.running_config import read_host
 from numaplace.simulate.live.change import (
     can_stall,
     machine_of,
@@ -90,42 +89,67 @@ def main(argv: Sequence[str], console: Console) -> int:
     facts = node.kubelet
     old = with_thresholds(facts.document, from_configz=facts.from_configz)
     node = replace(node, kubelet=replace(facts, document=old))
-    if why := facts.problem or ("" if facts.from_configz else _doubt_of_file(node, config, console)):
+    host = asyncio.run(read_host(config, console.env))
+    if why := facts.problem or ("" if facts.from_configz else _doubt_of_file(node, host.reserved_bytes)):
         return _refuse(console, f"the kubelet's settings are not known: {why}", [_UNREADABLE])
+    distribution = distribution_of(config.host.procfs, os_image=host.os_image)
+    has_tmpfiles = distribution is None or distribution.has_tmpfiles
     if text is None:
-        new, remarks = aligning(old, machine_of(node)), list[str]()
+        new, remarks = aligning(old, machine_of(node), pin_memory=has_tmpfiles), list[str]()
     else:
         new, remarks = patched(old, text, source=str(arguments.filename))
+    if distribution and not has_tmpfiles:
+        remarks += _without_tmpfiles(distribution.name, new, is_derived=text is None)
     if not facts.from_configz:
         remarks.append(f"The node's settings are from {facts.source}. Other flags and files are not known.")
     for note in (*remarks, *notes(node, new)):
         console.warn(filled(f"note: {note}", indent="  "))
-    if not changes(old, new):
+    if not (changed := changes(old, new)):
         console.warn("This node needs no change: its kubelet runs with these settings.")
         return 0
-    return _judge(console, node, config, new=new, changed=changes(old, new))
+    if code := _judge(console, node, new=new, changed=changed):
+        return code
+    root = kubelet_root(config.kubelet.pod_resources_socket, distribution)
+    steps = _steps(console.env.get(NODE_NAME_ENV) or "NODE", distribution, root, new=new, changed=changed)
+    for number, (sentence, *commands) in enumerate(steps, 1):
+        console.warn("\n     ".join((filled(f"{number}. {sentence}", indent="   "), *commands)))
+    return 0
 
 
-def _doubt_of_file(node: LiveNode, config: Config, console: Console) -> str:
-    """Return why the file cannot have all settings of the running kubelet; empty if it may."""
+def _without_tmpfiles(system: str, new: Document, *, is_derived: bool) -> Iterator[str]:
+    risk = (
+        f"{system} cannot delete {MEMORY_FILE} at each boot, so with memoryManagerPolicy: Static, "
+        f"the kubelet may not start after a reboot ({STATIC_MEMORY_AT_BOOT})."
+    )
+    if _pins_memory(new):
+        yield f"{risk} Set it to None."
+    elif is_derived:
+        yield f"These settings align only CPUs and devices. {risk}"
+
+
+def _pins_memory(document: Document) -> bool:
+    return document.get("memoryManagerPolicy") == "Static"
+
+
+def _doubt_of_file(node: LiveNode, real_bytes: int | None) -> str:
+    """Return why the file cannot have all settings of the running kubelet; empty if it may.
+
+    ``real_bytes`` is the memory that the kubelet reserves according to its Node.
+    """
     facts, machine = node.kubelet, machine_of(node)
     if facts.partial:
         return f"{facts.source} has only a part of them"
     if invalid := next(refusals(facts.document, minor=machine.minor), None):
         return f"no kubelet runs with {facts.source}: {invalid.key}: {invalid.text}"
-    real, stated = (
-        asyncio.run(read_reserved_bytes(config, console.env)),
-        reserved_bytes(facts.document, machine),
-    )
-    if real in (None, stated):
+    stated = reserved_bytes(facts.document, machine)
+    if real_bytes in (None, stated):
         return ""
-    return (
-        f"{facts.source} reserves {stated} bytes and the Node {real}, so flags or drop-in files override it"
-    )
+    differs = f"{facts.source} reserves {stated} bytes and the Node {real_bytes}"
+    return f"{differs}, so flags or drop-in files override it"
 
 
-def _judge(console: Console, node: LiveNode, config: Config, *, new: Document, changed: Document) -> int:
-    """Print the changed keys, unless they harm the kubelet. Then print the rejected pods or the steps."""
+def _judge(console: Console, node: LiveNode, *, new: Document, changed: Document) -> int:
+    """Print the changed keys, unless they harm the kubelet. Then name any rejected pods."""
     if reason := too_many_numa_nodes(node, new):
         return _refuse(console, reason)
     if failures := start_failures(node, new):
@@ -147,9 +171,6 @@ def _judge(console: Console, node: LiveNode, config: Config, *, new: Document, c
     if rejected or stalls:
         return 1
     console.warn(f"The kubelet would start with these settings, and admit {pods}. To apply them:")
-    name = console.env.get(NODE_NAME_ENV) or "NODE"
-    for number, (sentence, *commands) in enumerate(_steps(name, config, new=new, changed=changed), 1):
-        console.warn("\n     ".join((filled(f"{number}. {sentence}", indent="   "), *commands)))
     return 0
 
 
@@ -166,10 +187,10 @@ def _yaml(changed: Document) -> str:
     return "".join(parts).rstrip("\n")
 
 
-def _steps(name: str, config: Config, *, new: Document, changed: Document) -> Iterator[tuple[str, ...]]:
-    """Yield each step as a sentence and its commands."""
-    distribution = distribution_of(config.host.procfs)
-    root = kubelet_root(config.kubelet.pod_resources_socket, distribution)
+def _steps(
+    name: str, distribution: Distribution | None, root: Path, *, new: Document, changed: Document
+) -> Iterator[tuple[str, ...]]:
+    """Yield each step as a sentence and its commands. ``root`` is the kubelet's root directory."""
     yield "Drain the node:", f"kubectl drain {name} {_DRAIN}"
     place = f" On {distribution.name}: {distribution.change}." if distribution else ""
     flags = ", ".join(f"--{flag}" for flag, key in FLAGS.items() if key in changed) or "for these keys"
@@ -180,9 +201,9 @@ def _steps(name: str, config: Config, *, new: Document, changed: Document) -> It
     )
     files = shlex.join(str(root / file) for file in (CPU_FILE, MEMORY_FILE))
     yield "On the node, delete the state files, or the kubelet does not start:", f"rm -f {files}"
-    if new.get("memoryManagerPolicy") == "Static":
+    if _pins_memory(new) and (distribution is None or distribution.has_tmpfiles):
         yield (
-            "Let each boot delete the memory manager's state. Where that is impossible, as on Talos, "
+            "Let each boot delete the memory manager's state. Where that is impossible, "
             f"leave out memoryManagerPolicy ({STATIC_MEMORY_AT_BOOT}):",
             f"echo {shlex.quote(f'r! {root / MEMORY_FILE}')} >/etc/tmpfiles.d/kubelet-memory.conf",
         )

@@ -20,8 +20,8 @@ POLICIES = {
     "topologyManagerPolicy": "single-numa-node",
     "topologyManagerScope": "pod",
     "cpuManagerPolicy": "static",
-    "memoryManagerPolicy": "Static",
 }
+PINNED_MEMORY = {"memoryManagerPolicy": "Static"}
 _DEFAULT_THRESHOLDS = {
     "memory.available": "100Mi",
     "nodefs.available": "10%",
@@ -32,8 +32,11 @@ _DEFAULT_THRESHOLDS = {
 _MIB, _GIB = 1 << 20, 1 << 30
 
 
-def aligning(document: Document, machine: HostMachine) -> dict[str, Any]:
-    """Return the whole configuration with ``POLICIES``, and with the reservations that they need."""
+def aligning(document: Document, machine: HostMachine, *, pin_memory: bool) -> dict[str, Any]:
+    """Return the whole configuration with the policies, and with the reservations that they need.
+
+    Without ``pin_memory``, the memory manager's settings stay as they are.
+    """
     result = {**document, **POLICIES}
     # A new reservation goes under a key that is empty, if there is one, because no flag has set that key.
     is_taken = document.get("systemReserved") and not document.get("kubeReserved")
@@ -42,7 +45,7 @@ def aligning(document: Document, machine: HostMachine) -> dict[str, Any]:
         # A number, because reservedSystemCPUs is invalid beside a reserved cgroup, which EKS and k0s have.
         # One whole core, so that no exclusive CPU shares its core with the system.
         result = merge_patch(result, {key: {CPU: str(machine.cpus.cpus_per_core if machine.cpus else 1)}})
-    return _with_reserved_memory(result, machine, key=key)
+    return _with_reserved_memory(result | PINNED_MEMORY, machine, key=key) if pin_memory else result
 
 
 def _with_reserved_memory(document: dict[str, Any], machine: HostMachine, *, key: str) -> dict[str, Any]:
@@ -111,7 +114,8 @@ def changes(old: Document, new: Document) -> dict[str, Any]:
     A mapping is whole, so the result is right in a drop-in file, which merges mappings, and in the main
     file, where an ``evictionHard`` with one signal would turn the others off.
     """
-    differing = (key for key in {**POLICIES, **new, **old} if _value(old, key) != _value(new, key))
+    keys = {**POLICIES, **PINNED_MEMORY, **new, **old}
+    differing = (key for key in keys if _value(old, key) != _value(new, key))
     return {key: _replacing(old.get(key), new.get(key)) for key in differing}
 
 

@@ -14,10 +14,14 @@ USUAL_ROOT = "/var/lib/kubelet"
 class Distribution:
     """A Kubernetes distribution, which is recognised by the path ``marker`` on its nodes.
 
+    The daemon's pod does not usually see that path. There, only a distribution with its own operating system
+    is recognised, by the start of the Node's ``osImage``.
+
     ``change`` tells the user how to change a setting of the kubelet, in a place that an upgrade keeps.
     ``file`` and ``directory`` are the kubelet's configuration file and drop-in directory. They are needed if
     the kubelet's command line cannot be read, for example because the kubelet is embedded in another
     program. ``root`` is the kubelet's ``--root-dir``, which contains the sockets of its APIs.
+    ``has_tmpfiles`` is false if users cannot add a rule that deletes a file at each boot.
     """
 
     name: str
@@ -26,6 +30,8 @@ class Distribution:
     file: str = ""
     directory: str = ""
     root: str = USUAL_ROOT
+    os_image: str = ""
+    has_tmpfiles: bool = True
 
 
 def _rancher(name: str) -> Distribution:
@@ -62,12 +68,16 @@ DISTRIBUTIONS = (
         "/system/state",
         "set it under machine.kubelet.extraConfig of the machine configuration: talosctl edit machineconfig",
         file="/etc/kubernetes/kubelet.yaml",
+        os_image="Talos",
+        has_tmpfiles=False,
     ),
     Distribution(
         "Bottlerocket",
         "/etc/kubernetes/kubelet/config",
         "set it under settings.kubernetes in the node group's user data; new nodes have it",
         file="/etc/kubernetes/kubelet/config",
+        os_image="Bottlerocket",
+        has_tmpfiles=False,
     ),
     Distribution(
         "GKE",
@@ -123,10 +133,12 @@ DISTRIBUTIONS = (
 )
 
 
-def distribution_of(procfs: Path) -> Distribution | None:
+def distribution_of(procfs: Path, *, os_image: str = "") -> Distribution | None:
     """Return the host's distribution; ``None`` if it is unknown or the host's files are not visible."""
     root = procfs / "1/root"
-    return next((one for one in DISTRIBUTIONS if exists(root / one.marker.lstrip("/"))), None)
+    named = (one for one in DISTRIBUTIONS if one.os_image and os_image.startswith(one.os_image))
+    marked = (one for one in DISTRIBUTIONS if exists(root / one.marker.lstrip("/")))
+    return next(named, None) or next(marked, None)
 
 
 def kubelet_root(pod_resources_socket: Path, distribution: Distribution | None) -> Path:
