@@ -263,6 +263,7 @@ def test_room_for_devices_counts_more_than_room_for_cpus():
         pytest.param({1}, 1, (1,), id="there"),
         pytest.param({1, 2}, 1, (1,), id="on-two-nodes-either-will-do"),
         pytest.param({1, 2}, 5, (1, 2), id="on-two-nodes-and-so-are-the-devices"),
+        pytest.param({1, 2, 3}, 5, (1, 2), id="on-more-nodes-than-the-devices"),
         pytest.param({3}, 1, (0,), id="where-no-device-is"),
         pytest.param(set(), 1, (0,), id="unknown"),
     ],

@@ -61,6 +61,7 @@ def keep_together(
     if devices:
         measures[Criterion.ROOM_FOR_DEVICES] = lambda mask: (has_room(mask, devices),)
     if cpu_mask:
+        # Masks beside some CPUs come first. The best are those with all CPUs, or with CPUs on each NUMA node.
         measures[Criterion.EXPECTED_CPUS] = lambda mask: (
             mask & cpu_mask != 0,
             mask & cpu_mask in (cpu_mask, mask),
