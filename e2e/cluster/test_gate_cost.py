@@ -107,10 +107,12 @@ def _bind_seconds(cluster: GatedCluster, scheduler: Process, count: int) -> floa
 
 def _failed_open(cluster: GatedCluster) -> int:
     """Return the reviews that got no response in time. The gate counts some of the same as ``error``."""
-    found = re.findall(
-        r"^apiserver_admission_webhook_fail_open_count\S* (\d+)", cluster.api.text("/metrics"), re.M
+    metrics = cluster.api.text("/metrics")
+    # Kubernetes 1.38 renames the counter, and has both names.
+    return max(
+        sum(map(int, re.findall(rf"^apiserver_admission_webhook_fail_open_{name}\S* (\d+)", metrics, re.M)))
+        for name in ("count", "total")
     )
-    return sum(map(int, found))
 
 
 @contextlib.contextmanager

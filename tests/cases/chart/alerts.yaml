@@ -229,3 +229,19 @@
   fires: 22m
   labels: {severity: warning}
   summary: Pods are bound without a check by the numaplace gate
+- alert: NumaplaceGateFailingOpen
+  id: at an API server 1.38, which has both names of the counter
+  series:
+    'apiserver_admission_webhook_fail_open_count{name="gate.numaplace.io"}': "0x4 1+1x30"
+    'apiserver_admission_webhook_fail_open_total{name="gate.numaplace.io"}': "0x4 1+1x30"
+  quiet: 19m
+  fires: 22m
+  labels: {severity: warning}
+  summary: Pods are bound without a check by the numaplace gate
+- alert: NumaplaceGateFailingOpen
+  id: at an API server that has only the new name
+  series: {'apiserver_admission_webhook_fail_open_total{name="gate.numaplace.io"}': "0x4 1+1x30"}
+  quiet: 19m
+  fires: 22m
+  labels: {severity: warning}
+  summary: Pods are bound without a check by the numaplace gate
