@@ -34,9 +34,16 @@ from numaplace.core.model.names import MEMORY, ResourceName, Strategy
 from numaplace.core.model.podresources import Allocatable, MemoryBlock
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.options import PolicyName
+from numaplace.daemon import kubelet_probe
 from numaplace.daemon.apiserver.cluster import Cluster
 from numaplace.daemon.apiserver.connect import connect_cluster
-from numaplace.daemon.kubelet_probe import KnownKubelet, find_kubelet, find_version, steering_node
+from numaplace.daemon.kubelet_probe import (
+    KnownKubelet,
+    KubeletOfNode,
+    find_kubelet,
+    find_version,
+    steering_node,
+)
 from numaplace.daemon.node_version import NodeVersion
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import PeerError
@@ -227,6 +234,13 @@ async def test_an_outdated_version_is_looked_up_until_the_kubelet_has_updated_it
         served.clock.skip(60)
         known = await probe.read()
         assert (known.version, known.version_is_outdated) == ("v1.34.3", False)
+
+
+async def test_a_lookup_without_settings_does_not_read_the_cpus(site, monkeypatch):
+    reads = []
+    monkeypatch.setattr(kubelet_probe, "read_cpu_topology", lambda *_, **__: reads.append(1) or CPUS)
+    assert (await KubeletOfNode(site.config(), None, TOPOLOGY).find()).settings is None
+    assert not reads
 
 
 async def test_with_neither_it_is_not_known(site: Site) -> None:
