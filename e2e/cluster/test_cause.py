@@ -235,6 +235,7 @@ esac
         command = [str(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace"), "explain", name]
         env = {
             "PATH": os.environ["PATH"],
+            "TMPDIR": str(kubectl.parent),  # The rest of the machine is read-only.
             "KUBECTL": str(kubectl),
             "KUBECONFIG": str(plane.kubeconfig("admin")),
         }
