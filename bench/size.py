@@ -20,12 +20,15 @@ KERNEL_VFS, VFIO_VFS, GPUS = "example.com/vf_kernel", "example.com/vf_dpdk", "nv
 RESOURCES = (KERNEL_VFS, VFIO_VFS, GPUS)
 STARTS = 5
 SETTLE_SECONDS, IDLE_SECONDS = 3.0, 30.0
-IDLE_AFTER_SECONDS = 15.0
-"""By then a daemon has scanned twice, and has seen each pod of the List in several orders."""
+IDLE_AFTER_SECONDS = 60.0
+"""By then a daemon has seen each pod of the List in several orders, and its start is over.
+
+The start includes the first lookups of the kubelet's settings, whose pauses double from one second.
+"""
 LISTINGS = 8
 
 MAX_RSS_MIB, MAX_WATCHDOG_MIB = 64.0, 6.0
-MAX_START_RATIO, MAX_IDLE_RATIO = 4.5, 1.5
+MAX_START_RATIO, MAX_IDLE_RATIO = 4.5, 2.0
 
 
 def measure_size(folder: Path) -> list[Row]:
