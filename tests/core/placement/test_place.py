@@ -8,9 +8,9 @@ from numaplace.core.model.mask import mask_of, nodes_of, width
 from numaplace.core.model.names import MEMORY, DeviceId, ResourceName, Strategy
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.placement.call import DeviceRequest
+from numaplace.core.placement.call import DeviceRequest, PlacementContext
 from numaplace.core.placement.index import index_devices
-from numaplace.core.placement.place import PlacementContext, place
+from numaplace.core.placement.place import place
 from numaplace.core.placement.reasons import PlacementOutcome
 from numaplace.core.placement.text import why
 from numaplace.core.state.requester import Requester

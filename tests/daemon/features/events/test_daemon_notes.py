@@ -11,9 +11,9 @@ from numaplace.core.model.names import DeviceId, ResourceName, Strategy
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.placement.call import DeviceRequest
+from numaplace.core.placement.call import DeviceRequest, PlacementContext
 from numaplace.core.placement.index import index_devices
-from numaplace.core.placement.place import PlacementContext, place
+from numaplace.core.placement.place import place
 from numaplace.core.state.misaligned import misaligned_in
 from numaplace.core.state.snapshot import build_snapshot
 from numaplace.core.state.view import NodeView
