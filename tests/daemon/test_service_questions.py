@@ -75,7 +75,7 @@ class Decider:
     def begin(self, resource, *, needs_list):
         return CallStart(self.clock(), None)
 
-    async def decide(self, ask):
+    async def respond(self, ask):
         ids = fallback(ask.available, ask.must_include, ask.size)
         self.node_state.preferred(ask.resource, ids, attribution=None, called_at_seconds=ask.start.at_seconds)
         return ids

@@ -1,4 +1,4 @@
-"""Calls ``decide`` on a machine of ``servers``, with GPUs such as ``G1`` and VFs such as ``N2.0``."""
+"""Makes decisions on a machine of ``servers``, with GPUs such as ``G1`` and VFs such as ``N2.0``."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
-from numaplace.core.placement.decide import decide
+from numaplace.core.placement.decide import decide_leaders_first
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.partners import free_devices
 from numaplace.core.placement.settings import PlacementSettings
@@ -40,7 +40,7 @@ def _devices(layout, hives):
 
 
 class DecidingNode:
-    """A node with two NUMA nodes per socket, which runs ``decide`` to its end.
+    """A node with two NUMA nodes per socket, which runs each decision to its end.
 
     ``plugins`` maps each resource that has a vendor plugin to its chooser. ``calls`` records the calls to
     those plugins.
@@ -79,7 +79,10 @@ class DecidingNode:
         )
 
     def decide(self, resource, size, *, respond=lambda _call: None, **more):
-        steps, response = decide(self.request(resource, size, **more), self.facts, self._advance), None
+        steps, response = (
+            decide_leaders_first(self.request(resource, size, **more), self.facts, self._advance),
+            None,
+        )
         try:
             while True:
                 self.calls.append(steps.send(response))

@@ -8,7 +8,7 @@ from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
-from numaplace.core.placement.decide import decide
+from numaplace.core.placement.decide import decide_leaders_first
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.state.requester import Requester
@@ -31,7 +31,7 @@ def test_a_resource_of_one_numa_node_does_not_undo_the_choice():
     for name in IDS:
         offered, size = frozenset(id_ for id_ in devices[name] if id_[0] == "0"), pending.pop(name)
         requester = Requester(pod=pod, container="main", pending=dict(pending), requested=frozenset(LIMITS))
-        steps = decide(DeviceRequest(name, offered, (), size, requester), node, advance)
+        steps = decide_leaders_first(DeviceRequest(name, offered, (), size, requester), node, advance)
         try:
             offers.append(sorted(next(steps).available))
             steps.send(offers[-1][-2:])

@@ -10,7 +10,7 @@ from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceB
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.call import DeviceRequest, PlacementContext
 from numaplace.core.placement.index import index_devices
-from numaplace.core.placement.place import place
+from numaplace.core.placement.place import choose_devices
 from numaplace.core.placement.reasons import PlacementOutcome
 from numaplace.core.placement.text import why
 from numaplace.core.state.requester import Requester
@@ -72,7 +72,7 @@ class Node:
             taken_at_seconds=0.0,
         )
         offered = set(self.devices[resource]) - snapshot.in_use(resource)
-        return place(
+        return choose_devices(
             DeviceRequest(
                 resource,
                 frozenset(offered if available is None else available),
@@ -329,7 +329,7 @@ def test_all_offered_are_returned_without_more_work():
 
 
 def test_devices_without_topology_are_placed_too():
-    placement = place(
+    placement = choose_devices(
         DeviceRequest(GPU, frozenset("bac"), must_include=(), size=2),
         PlacementContext(
             index=index_devices([Device("a"), Device("b"), Device("c")]),
@@ -346,7 +346,7 @@ def test_devices_without_topology_are_placed_too():
 
 
 def test_without_a_snapshot_the_structural_rule_decides():
-    placement = place(
+    placement = choose_devices(
         DeviceRequest(GPU, frozenset("ab"), must_include=(), size=1),
         PlacementContext(
             index=index_devices([Device("a", nodes=(1,)), Device("b", nodes=(0,))]),
@@ -415,7 +415,7 @@ def test_any_request_gets_a_valid_answer(
     )
 
     def answer(order):
-        return place(
+        return choose_devices(
             DeviceRequest(
                 GPU,
                 frozenset(order(offered | set(must_include))),

@@ -14,7 +14,7 @@ GPUS = [Device(f"GPU-{letter}", (0,)) for letter in "abcd"]
 
 @pytest.mark.parametrize(("failure", "reason"), [(ZeroDivisionError, "error"), (TimeoutError, "deadline")])
 async def test_the_vendors_choice_stands_if_it_is_valid(site, monkeypatch, failure, reason):
-    monkeypatch.setattr("numaplace.core.placement.decide.place", Mock(side_effect=failure))
+    monkeypatch.setattr("numaplace.core.placement.decide.choose_devices", Mock(side_effect=failure))
     offers = []
 
     def prefer(call, _devices):

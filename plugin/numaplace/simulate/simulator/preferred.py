@@ -18,7 +18,7 @@ from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, Res
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
 from numaplace.core.placement.bridges import learn_bridges, unknown_gpus
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, PlannedNodes, Resource
-from numaplace.core.placement.decide import AdvancePlacement, decide
+from numaplace.core.placement.decide import AdvancePlacement, decide_leaders_first
 from numaplace.core.placement.index import DeviceIndex, index_devices
 from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.settings import PlacementSettings
@@ -96,7 +96,7 @@ class PreferredPlugin:
         for name in resources.keys() & self._vendors.keys():
             self._learn_bridges(node, name, resources[name])
         facts = NodeFacts(node.topology, snapshot, node.located, resources, self.freed_at)
-        decided = self._with_vendors(decide(request, facts, self._advance))
+        decided = self._with_vendors(decide_leaders_first(request, facts, self._advance))
         self._advance = decided.advance
         self._placements[container.name, call.resource] = decided.placement
         return decided.placement.ids

@@ -13,7 +13,7 @@ from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceB
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.call import DeviceRequest, PlacementContext
 from numaplace.core.placement.index import index_devices
-from numaplace.core.placement.place import place
+from numaplace.core.placement.place import choose_devices
 from numaplace.core.state.misaligned import misaligned_in
 from numaplace.core.state.snapshot import build_snapshot
 from numaplace.core.state.view import NodeView
@@ -62,7 +62,7 @@ def told(pod: PodUse, answers: Answers, *others: PodUse):
 
 
 def answered(answers: Answers, strategy: Strategy) -> tuple[str, ...]:
-    placement = place(
+    placement = choose_devices(
         DeviceRequest(VF, frozenset(DEVICES) - {"vf-0", "vf-1"}, (), 1),
         PlacementContext(
             index=index_devices(DEVICES.values()),

@@ -245,10 +245,10 @@ class DevicePluginService:
             with self._calls:
                 prefer = self._begin_preference()
                 request = await context.read() or pb.PreferredAllocationRequest()
+                chosen = [await self._prefer_or_fall_back(prefer, one) for one in request.container_requests]
                 return pb.PreferredAllocationResponse(
                     container_responses=[
-                        pb.ContainerPreferredAllocationResponse(deviceIDs=await self._preferred(prefer, one))
-                        for one in request.container_requests
+                        pb.ContainerPreferredAllocationResponse(deviceIDs=ids) for ids in chosen
                     ]
                 )
         except PodRefusedError as error:
@@ -288,7 +288,7 @@ class DevicePluginService:
             self._report_error("GetPreferredAllocation", error)
             return _fallback_preference
 
-    async def _preferred(
+    async def _prefer_or_fall_back(
         self, prefer: Prefer, request: pb.ContainerPreferredAllocationRequest
     ) -> Sequence[DeviceId]:
         # There may be hundreds of ids. A slice copies them in one call, which is faster than iterating.
