@@ -10,7 +10,7 @@ from cluster_site import created, env_of
 from daemon_site import pod, until
 from nri_site import page
 from numaplace.adapters.nri import second_connection
-from numaplace.adapters.nri.values import Runtime
+from numaplace.adapters.nri.values import Container, Runtime
 from numaplace.api.nri import AWAITS_RUNTIME
 from numaplace.daemon.features.pinning import exclusive
 from older_runtime import ALL, OLDER, admit, begin_start, cpus, older_node, size
@@ -64,6 +64,14 @@ class Site:
     def overlaps(self, containers):
         first, second = (cpus(self.node, one) for one in containers)
         return not first.isdisjoint(second)
+
+    def put_into_cgroup(self, container, cpuset):
+        """Give the container a cgroup that ignores updates. Return the file with its CPUs."""
+        cgroup = self.node.site.config().host.sysfs / "fs/cgroup/kubepods/plain"
+        cgroup.mkdir(parents=True)
+        (cgroup / "cpuset.cpus").write_text(cpuset)
+        self.runtime.containers[container.id] = replace(container, cgroups_path="/kubepods/plain")
+        return cgroup / "cpuset.cpus"
 
     async def checked(self):
         """Wait until the daemon has had several occasions to connect."""
@@ -123,6 +131,33 @@ async def test_a_container_gets_the_cpus_of_a_pod_that_it_has_avoided_once_that_
         assert site.connections == 1
 
 
+@pytest.mark.parametrize("cores", [1, 7])
+async def test_less_than_half_of_the_shared_cpus_wait_for_the_next_container_event(site, cores):
+    async with site.serving():
+        await site.admit("job", cores)
+        shared = await site.run("web")
+        await site.remove("job")
+        await site.checked()
+        await site.checked()
+        assert len(cpus(site.node, shared)) == 16 - cores
+        await site.run("next")
+        assert cpus(site.node, shared) == ALL
+    assert not site.connections
+
+
+async def test_the_same_update_gets_a_connection_each_time_that_it_is_needed(site):
+    """Each pod of a Job is created, but cannot start. Only the end of its sandbox is reported."""
+    async with site.serving():
+        shared = await site.run("web")
+        for number in range(3):
+            sandbox = await site.admit(name := f"job{number}", 8)
+            await site.runtime.create_container(Container(name, sandbox.id, "main", resources=size(8)))
+            assert len(cpus(site.node, shared)) == 8
+            await site.remove(name)
+            await until(lambda: cpus(site.node, shared) == ALL)
+    assert site.connections == 3
+
+
 @pytest.mark.parametrize("has_run", [False, True], ids=["never started", "stopped"])
 async def test_a_new_container_does_not_avoid_the_cpus_of_a_deleted_pod(site, has_run):
     async with site.serving() as served:
@@ -141,13 +176,13 @@ async def test_a_new_container_does_not_avoid_the_cpus_of_a_deleted_pod(site, ha
 async def test_the_cpus_of_a_crashed_container_are_worth_no_connection_until_its_pod_is_gone(site):
     async with AsyncExitStack() as starts:
         async with site.serving():
-            router = await site.run("router", 3)
+            router = await site.run("router", 8)
             shared = await begin_start(site.node, starts, await site.admit("logger"))
         async with site.serving():
             await site.runtime.stop_container(router.id)
             await starts.aclose()
             await site.checked()
-            assert (len(cpus(site.node, shared)), site.connections) == (13, 0)
+            assert (len(cpus(site.node, shared)), site.connections) == (8, 0)
             await site.remove("router")
             await until(lambda: cpus(site.node, shared) == ALL)
 
@@ -236,20 +271,44 @@ async def test_the_rate_of_connections_is_bounded(site):
         await until(lambda: not site.overlaps(both))
 
 
-async def test_a_wrong_cgroup_gets_a_connection_but_not_endlessly(site, monkeypatch):
+async def test_a_cgroup_that_refuses_its_updates_is_reported_and_gets_no_connection(site, monkeypatch):
     monkeypatch.setattr(exclusive, "VERIFY_SECONDS", 0.01)
-    cgroup = site.node.site.config().host.sysfs / "fs/cgroup/kubepods/plain"
-    cgroup.mkdir(parents=True)
-    (cgroup / "cpuset.cpus").write_text("0-15\n")
+    site.put_into_cgroup(await site.run("plain"), "0-15")
+    async with site.serving() as served:
+        for number, cores in enumerate((1, 2)):
+            await site.run(f"router{number}", cores)
+            await served.shows(1, "numaplace_nri_degraded_containers", reason="not-applied")
+            await site.checked()
+    assert not site.connections
+
+
+async def test_a_cgroup_is_reported_only_while_it_lacks_half_of_its_shared_cpus(site, monkeypatch):
+    monkeypatch.setattr(exclusive, "VERIFY_SECONDS", 0.01)
     plain = await site.run("plain")
-    site.runtime.containers[plain.id] = replace(plain, cgroups_path="/kubepods/plain")
+    cpuset = site.put_into_cgroup(plain, "0,9-14")
     async with site.serving() as served:
         await site.run("router", 2)
-        await until(lambda: site.connections == second_connection.TRIES)
+        assert cpus(site.node, plain) == ALL - {1, 2}
         await served.shows(1, "numaplace_nri_degraded_containers", reason="not-applied")
-        for _ in range(3):
-            await site.checked()
-    assert site.connections == second_connection.TRIES
+        cpuset.write_text("0,9-15")
+        await served.shows(0, "numaplace_nri_degraded_containers", reason="not-applied")
+
+
+async def test_a_connection_waits_for_a_quiet_period_in_which_no_harm_changes(site, monkeypatch):
+    """Each check finds another harmed container, as during a burst whose next event carries the updates."""
+
+    def changing(plugin, due):
+        found = urgent(plugin, due)
+        return [one._replace(container_id=f"{site.checks}") for one in found] if is_busy else found
+
+    urgent, is_busy = exclusive.ExclusiveCpus.urgent, True
+    monkeypatch.setattr(exclusive.ExclusiveCpus, "urgent", changing)
+    async with site.serving():
+        both = await site.overlap()
+        await site.checked()
+        assert (site.overlaps(both), site.connections) == (True, 0)
+        is_busy = False
+        await until(lambda: not site.overlaps(both))
 
 
 async def test_a_connection_that_waits_for_an_unseen_stop_is_reported(site, monkeypatch):
