@@ -10,7 +10,7 @@ from cluster_site import created, env_of
 from daemon_site import pod, until
 from nri_site import page
 from numaplace.adapters.nri import second_connection
-from numaplace.adapters.nri.values import Container, Runtime
+from numaplace.adapters.nri.values import Container, Runtime, Update
 from numaplace.api.nri import AWAITS_RUNTIME
 from numaplace.daemon.features.pinning import exclusive
 from older_runtime import ALL, OLDER, admit, begin_start, cpus, older_node, size
@@ -299,7 +299,7 @@ async def test_a_connection_waits_for_a_quiet_period_in_which_no_harm_changes(si
 
     def changing(plugin, due):
         found = urgent(plugin, due)
-        return [one._replace(container_id=f"{site.checks}") for one in found] if is_busy else found
+        return [Update(f"{site.checks}", one.cpus) for one in found] if is_busy else found
 
     urgent, is_busy = exclusive.ExclusiveCpus.urgent, True
     monkeypatch.setattr(exclusive.ExclusiveCpus, "urgent", changing)
