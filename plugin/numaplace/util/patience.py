@@ -24,6 +24,8 @@ from contextlib import asynccontextmanager, suppress
 from time import thread_time
 from typing import Any, Self
 
+from numaplace.util.deadline import Deadline
+
 _STEP_SECONDS = 0.004
 _LONGEST_STEP_SECONDS = 0.006
 """The most that one step counts, unless the event loop was computing.
@@ -86,6 +88,11 @@ async def patient_timeout(seconds: float) -> AsyncIterator[Stopwatch]:
         expire_in_last_step(0.0)
         with Stopwatch(expire_in_last_step) as stopwatch:
             yield stopwatch
+
+
+def cpu_limit(seconds: float) -> Deadline:
+    """Return a limit in CPU time, so that waiting for a CPU on a busy node does not use it up."""
+    return Deadline(thread_time, thread_time() + seconds)
 
 
 async def ends_within(task: asyncio.Task[Any], seconds: float) -> bool:

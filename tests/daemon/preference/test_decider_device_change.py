@@ -3,18 +3,18 @@
 from dataclasses import replace
 
 from daemon_site import VF, preferred
-from numaplace.daemon.preference.decider import Decider
+from numaplace.daemon.preference.waiting import StateWaiter
 
 
 async def test_the_offer_is_judged_by_the_devices_from_which_the_kubelet_made_it(site, monkeypatch):
     async with site.serving() as served, site.plugin(VF) as stub:
         devices = served.node.services.state.now.devices[VF].values()
         first, second = (sorted(one.id for one in devices if one.nodes == (numa,)) for numa in (0, 1))
-        refresh = Decider._wait_for_list
+        refresh = StateWaiter._wait_for_list
 
-        async def lose_topology(decider, ask, seconds):
+        async def lose_topology(waiter, ask, seconds):
             ask.served.put(tuple(replace(one, nodes=(), group="", pci_path=()) for one in devices))
-            return await refresh(decider, ask, seconds)
+            return await refresh(waiter, ask, seconds)
 
-        monkeypatch.setattr(Decider, "_wait_for_list", lose_topology)
+        monkeypatch.setattr(StateWaiter, "_wait_for_list", lose_topology)
         assert sorted(await preferred(stub, [first[0], *second[:2]], size=2)) == second[:2]

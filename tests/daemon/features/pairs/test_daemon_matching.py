@@ -23,6 +23,7 @@ from numaplace.cli.main import main
 from numaplace.core.model.device import Device
 from numaplace.daemon.preference import decider
 from numaplace.demo.emulator import ContainerSpec, KubeletEmulator
+from numaplace.util.deadline import Deadline
 from personas import SRIOV
 from relay_site import relay_site
 
@@ -161,8 +162,7 @@ async def test_relayed_vfs_are_spread_over_their_ports(root):
 
 
 async def test_a_search_that_exceeds_the_deadline_fails_no_pod(root, monkeypatch):
-    seconds = iter(range(0, 10_000, 100))
-    monkeypatch.setattr(decider, "thread_time", lambda: next(seconds))
+    monkeypatch.setattr(decider, "cpu_limit", lambda seconds: Deadline(lambda: seconds + 1, seconds))
     async with server(root, servers.XE9680) as site:
         site.pods_api = True
         async with site.serving() as served:

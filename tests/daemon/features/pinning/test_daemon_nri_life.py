@@ -419,7 +419,7 @@ async def test_required_cpus_fail_a_creation_or_resize_instead_of_sharing(node):
 
 
 async def test_a_late_plan_falls_back_and_is_counted(node, monkeypatch):
-    monkeypatch.setattr("numaplace.daemon.preference.decider.PLAN_SHARE", 0)
+    monkeypatch.setattr("numaplace.daemon.preference.cpus.PLAN_SHARE", 0)
     monkeypatch.setattr("numaplace.daemon.features.pinning.exclusive.PLAN_SECONDS", -1)
     node.site.pods_api = True
     async with node.serving("exclusive") as served:
