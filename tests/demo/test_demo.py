@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
-from collections import Counter
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -15,11 +15,11 @@ from xml.etree import ElementTree
 
 import pytest
 from in_memory import short_folder
-from numaplace.cli.simulation.demo_output import run_table
+from numaplace.cli.simulation.demo import _own_command
 from numaplace.core.model.names import ResourceName
 from numaplace.demo.process import DaemonProcess
-from numaplace.demo.run import MAX_TMPDIR_BYTES, DemoRun, Landing, reason_of
-from numaplace.demo.story import ARRIVING, PACK, SETTINGS, VF
+from numaplace.demo.run import MAX_TMPDIR_BYTES, logged_decision
+from numaplace.demo.story import ARRIVING, SETTINGS, VF
 
 ROOT = Path(__file__).parents[2]
 
@@ -110,9 +110,9 @@ def test_only_requested_resources_are_scored_as_in_an_installation(runs: dict[An
 
 
 def test_it_draws_each_goal_and_concludes(printed: str) -> None:
-    assert max(map(len, printed.splitlines())) <= 100
+    assert max(map(len, printed.splitlines()[:-1])) <= 100
     assert "REASON" not in printed
-    assert printed.split("\n\n")[3].splitlines() == [
+    assert printed.split("\n\n")[4].splitlines() == [
         "GOAL           SPLIT PODS     VFS IN USE PER NIC",
         "kubelet alone  stream, train  5 and 1",
         "pack           none           5 and 1",
@@ -133,15 +133,48 @@ def test_the_readmes_picture_is_the_demos_drawing(printed: str) -> None:
         assert pictured == "".join(cells[column::3]) != ""
 
 
-def test_verbose_adds_the_reasons(runs: dict[Any, Any]) -> None:
-    pods = runs["most-allocated", ""]
-    landings = tuple(
-        Landing(pod, tuple(pods[pod.name]["numaNodes"]), pods[pod.name]["devices"], pods[pod.name]["why"])
-        for pod in ARRIVING
-    )
-    lines = run_table(DemoRun(PACK, landings, Counter()), colour=False).splitlines()
-    assert lines[0] == "pack"
-    assert " ".join(lines[3].split()) == "firewall 2 sriov_vf 0 pack: NUMA 0 scores 37, NUMA 1 1"
+def test_its_first_lines_name_the_mechanism(printed: str) -> None:
+    first = printed.split("\n\n")[0]
+    assert all(word in first for word in ("real", "daemon", "GetPreferredAllocation", "PodResources"))
+
+
+@pytest.fixture(scope="module")
+def verbose(printed: str) -> list[list[str]]:
+    """The paragraphs that the last line of the default output prints, in a shell without a PATH."""
+    command = ["/bin/sh", "-c", printed.splitlines()[-1]]
+    done = subprocess.run(command, capture_output=True, text=True, check=True, cwd="/", env={"PATH": "/none"})
+    return [[" ".join(line.split()) for line in one.splitlines()] for one in done.stdout.split("\n\n")]
+
+
+def test_verbose_begins_with_one_decision(verbose: list[list[str]], runs: dict[Any, Any]) -> None:
+    [gpu] = runs["most-allocated", ""]["infer"]["devices"]["nvidia.com/gpu"]
+    assert verbose[2] == [
+        "One decision: the pod infer under pack (most-allocated)",
+        "STEP CONTENT",
+        "1. The kubelet calls GetPreferredAllocation for 1 of 6 available nvidia.com/gpu",
+        "2. PodResources List in use: 0 of 4 on NUMA 0, 2 of 4 on NUMA 1 (notebook, encoder)",
+        "3. The daemon scores NUMA 0 scores 1, NUMA 1 scores 50 (the percentage in use, at least 1)",
+        f"4. The daemon responds {gpu}, on NUMA 1",
+        "5. PodResources List in use: 0 of 4 on NUMA 0, 3 of 4 on NUMA 1 (notebook, encoder, infer)",
+    ]
+
+
+def test_verbose_adds_the_reasons(verbose: list[list[str]]) -> None:
+    [pack] = (lines for lines in verbose if lines[0] == "pack")
+    assert "firewall 2 sriov_vf 0 pack: NUMA 0 scores 37, NUMA 1 1" in pack
+
+
+@pytest.mark.parametrize(
+    ("started_as", "command"),
+    [
+        ("my venv/bin/numaplace", "'/my venv/bin/numaplace'"),
+        ("/src/numaplace/__main__.py", f"{shlex.quote(sys.executable)} -m numaplace"),
+    ],
+)
+def test_the_last_line_names_the_program_as_it_was_started(monkeypatch, started_as, command):
+    monkeypatch.chdir("/")
+    monkeypatch.setattr(sys, "argv", [started_as, "demo"])
+    assert _own_command() == command
 
 
 async def test_the_reason_is_that_of_the_pods_own_devices() -> None:
@@ -150,6 +183,5 @@ async def test_the_reason_is_that_of_the_pods_own_devices() -> None:
     daemon: Any = DaemonProcess(SimpleNamespace())
     for id_, why in (("gpu-7", "another's"), ("gpu-1", "its own")):
         daemon.lines.append({"event": "decision", "resource": gpu, "ids": [id_], "why": why})
-    asked = SimpleNamespace(method="GetPreferredAllocation", resource=gpu)
-    admission: Any = SimpleNamespace(calls=[asked], containers={"main": {gpu: ("gpu-1",)}})
-    assert await reason_of(gpu, admission, daemon) == "its own"
+    call: Any = SimpleNamespace(resource=gpu, answer=("gpu-1",))
+    assert (await logged_decision(call, daemon))["why"] == "its own"

@@ -15,11 +15,12 @@ from collections import Counter
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any, cast
 
 from numaplace.adapters.kubelet.podresources.client import PodResources, connect
 from numaplace.config.yamlfile.document import yaml_text
 from numaplace.core.model.names import PodKey, ResourceName
-from numaplace.demo.emulator import AdmissionResult, Call, KubeletEmulator
+from numaplace.demo.emulator import Call, KubeletEmulator
 from numaplace.demo.process import DaemonProcess, LogLine, running_daemon
 from numaplace.demo.story import (
     ARRIVING,
@@ -57,13 +58,30 @@ Held = Counter[tuple[ResourceName, int, str]]
 
 
 @dataclass(frozen=True, slots=True)
+class Decision:
+    """One GetPreferredAllocation call, as the kubelet, PodResources and the daemon's log have seen it."""
+
+    call: Call
+    before: Held
+    """The List from just before the pod's admission."""
+    scores: Mapping[tuple[int, ...], int]
+    """The daemon's score for each set of NUMA nodes that it compared."""
+    after: Held
+    """The List from just after the pod's admission."""
+
+
+@dataclass(frozen=True, slots=True)
 class Landing:
-    """Where one pod was placed, according to PodResources. ``why`` has the reason for each resource."""
+    """Where one pod was placed, according to PodResources. ``why`` has the reason for each resource.
+
+    ``decisions`` is empty if the kubelet chose alone.
+    """
 
     pod: DemoPod
     nodes: tuple[int, ...]
     devices: Mapping[ResourceName, tuple[str, ...]]
     why: Mapping[ResourceName, str]
+    decisions: tuple[Decision, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,17 +174,21 @@ async def _registered(
 async def _admit_pod(
     pod: DemoPod, kubelet: KubeletEmulator, daemon: DaemonProcess, *, client: PodResources
 ) -> Landing:
-    held = await _held(client)
+    before = await _held(client)
     admission = await kubelet.admit(pod.spec, resource_order=(GPU, VF))
     if not admission.admitted:
         raise PeerError(f"pod {pod.name} was rejected: {admission.message}")
-    why = {
-        resource: reason if reason == NOT_ASKED else reason + _full_nodes_text(held, resource)
-        for resource in pod.devices
-        for reason in (await reason_of(resource, admission, daemon),)
-    }
+    after = await _held(client)
+    why, decisions = dict.fromkeys(pod.devices, NOT_ASKED), []
+    for call in admission.calls:
+        if call.method == "GetPreferredAllocation":
+            line = await logged_decision(call, daemon)
+            why[call.resource] = f"{line['why']}{_full_nodes_text(before, call.resource)}"
+            candidates = cast("list[dict[str, Any]]", line["candidates"])
+            scores = {tuple(one["numa"]): one["score"] for one in candidates}
+            decisions.append(Decision(call, before, scores, after))
     nodes, devices = await _read_back(client, pod.spec.key)
-    return Landing(pod, nodes, devices, why)
+    return Landing(pod, nodes, devices, why, tuple(decisions))
 
 
 def _full_nodes_text(held: Held, resource: ResourceName) -> str:
@@ -183,25 +205,14 @@ def _full_nodes_text(held: Held, resource: ResourceName) -> str:
     return "".join(texts)
 
 
-async def reason_of(resource: ResourceName, admission: AdmissionResult, daemon: DaemonProcess) -> str:
-    """Return the daemon's reason for the choice of the pod's devices.
+async def logged_decision(call: Call, daemon: DaemonProcess) -> LogLine:
+    """Return the daemon's log line for a call. The daemon logs after its response, so this function waits."""
 
-    The daemon logs the reason after its response, so this function waits for the log line.
-    """
-    granted = {one for devices in admission.containers.values() for one in devices.get(resource, ())}
+    def is_for_call(line: LogLine) -> bool:
+        about = (line.get("event"), line.get("resource"), line.get("ids"))
+        return about == ("decision", call.resource, list(call.answer))
 
-    def is_preferred_call(call: Call) -> bool:
-        return call.method == "GetPreferredAllocation" and call.resource == resource
-
-    def decision(line: LogLine) -> bool:
-        ids = line.get("ids")
-        about = (line.get("event"), line.get("resource"))
-        return about == ("decision", resource) and isinstance(ids, list) and set(ids) == granted
-
-    if not any(map(is_preferred_call, admission.calls)):
-        return NOT_ASKED
-    line = await daemon.wait_line(decision, timeout_seconds=HANG_SECONDS)
-    return str(line["why"])
+    return await daemon.wait_line(is_for_call, timeout_seconds=HANG_SECONDS)
 
 
 async def _held(client: PodResources) -> Held:

@@ -6,10 +6,12 @@ The *goals* are ``pack``, which fills one NUMA node first, and ``spread``, which
 from __future__ import annotations
 
 import asyncio
+import shlex
 import sys
 from argparse import ArgumentParser
 from collections.abc import Sequence
 from contextlib import aclosing
+from pathlib import Path
 
 from numaplace.cli.console import Console, add_output_option, command_parser
 from numaplace.cli.output.table import WIDTH, tables_fit
@@ -28,7 +30,7 @@ def parser() -> ArgumentParser:
     command.add_argument(
         "--verbose",
         action="store_true",
-        help="also show the reason for each choice, a run without a goal, and a run with weights",
+        help="also show one call step by step, the reason for each choice, and runs with other settings",
     )
     add_output_option(command)
     return command
@@ -51,29 +53,37 @@ async def _demo(console: Console, output: str, *, verbose: bool) -> int:
     from numaplace.cli.simulation.demo_output import (
         INTRODUCTION,
         conclusion,
+        first_decision,
         picture,
         run_document,
         run_table,
     )
     from numaplace.demo.run import run_demo
-    from numaplace.demo.story import GOALS, SETTINGS
+    from numaplace.demo.story import GOALS, PACK, SETTINGS
 
-    runs = []
     for_people = output == "table"
     if for_people:
         console.say(INTRODUCTION)
         console.flush()
     async with aclosing(run_demo(tuple(GOALS) if for_people and not verbose else SETTINGS)) as demo:
-        async for run in demo:
-            runs.append(run)
-            if for_people and verbose:
-                console.say(run_table(run, colour=console.colour))
+        runs = {run.setting: run async for run in demo}
     if not for_people:
-        console.say_result({"runs": [run_document(run) for run in runs]}, output)
+        console.say_result({"runs": [run_document(run) for run in runs.values()]}, output)
         return 0
-    goals = {GOALS[run.setting]: run for run in runs if run.setting in GOALS}
+    if verbose:
+        console.say(first_decision(runs[PACK], colour=console.colour))
+        for run in runs.values():
+            console.say(run_table(run, colour=console.colour))
+    goals = {goal: runs[setting] for setting, goal in GOALS.items()}
     console.say(picture(goals, colour=console.colour))
     console.say(f"\n{conclusion(goals)}")
     if not verbose:
-        console.say("\nFor the reason of each choice: numaplace demo --verbose")
+        console.say("\nTo follow one call step by step, and to see the reason for each choice, run:")
+        console.say(f"  {_own_command()} demo --verbose")
     return 0
+
+
+def _own_command() -> str:
+    """Return a shell command that starts this program in any directory, even if it is not on the ``PATH``."""
+    script = Path(sys.argv[0]).absolute()
+    return shlex.join([str(script)] if script.name == "numaplace" else [sys.executable, "-m", "numaplace"])

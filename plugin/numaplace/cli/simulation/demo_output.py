@@ -12,13 +12,17 @@ from typing import Any
 
 from numaplace.cli.output.slots import FREE, Slots, draw
 from numaplace.cli.output.table import BOLD, paint, render_table
+from numaplace.core.model.names import ResourceName
 from numaplace.core.model.ranges import ranges
-from numaplace.demo.run import DemoRun, Landing
+from numaplace.demo.run import DemoRun, Held, Landing
 from numaplace.demo.story import ARRIVING, PER_NODE, RUNNING, VF
 
 INTRODUCTION = """\
-A simulated node has two NUMA nodes, each with 4 GPUs and 8 SR-IOV VFs. Its Topology Manager policy
-is "none". The pods router (3 VFs), notebook and encoder (1 GPU each) are already running.
+The real numaplace daemon answers an emulated kubelet's GetPreferredAllocation calls. It scores
+each NUMA node as KEP-6007 does, from the state that it reads in the kubelet's PodResources API.
+
+The node has two NUMA nodes, each with 4 mock GPUs and 8 mock SR-IOV VFs. Its Topology Manager
+policy is "none". The pods router (3 VFs), notebook and encoder (1 GPU each) are already running.
 Four pods arrive: infer (1 GPU), firewall (2 VFs), stream (1 GPU and 1 VF) and train (3 GPUs).
 """
 ADVICE = """\
@@ -57,6 +61,34 @@ def _slots(run: DemoRun) -> Slots:
         used = [pod.name for pod in (*RUNNING, *ARRIVING) for _ in range(run.held[resource, node, pod.name])]
         slots[node, resource] = used + [FREE] * (count - len(used))
     return slots
+
+
+def first_decision(run: DemoRun, *, colour: bool) -> str:
+    """Return the steps of the first GetPreferredAllocation call in a run with a goal."""
+    landing = run.landings[0]
+    decision = landing.decisions[0]
+    call = decision.call
+    scores = ", ".join(f"NUMA {ranges(nodes)} scores {one}" for nodes, one in sorted(decision.scores.items()))
+    asked = f"{call.size} of {len(call.available)} available {call.resource}"
+    steps = (
+        ("1. The kubelet calls", f"GetPreferredAllocation for {asked}"),
+        ("2. PodResources List", _in_use(decision.before, call.resource)),
+        ("3. The daemon scores", f"{scores} (the percentage in use, at least 1)"),
+        ("4. The daemon responds", f"{', '.join(call.answer)}, on NUMA {ranges(landing.nodes)}"),
+        ("5. PodResources List", _in_use(decision.after, call.resource)),
+    )
+    title = f"One decision: the pod {landing.pod.name} under {run.setting.title} ({run.setting.strategy})"
+    return f"{paint(title, BOLD, colour=colour)}\n{render_table(('STEP', 'CONTENT'), steps, colour=colour)}\n"
+
+
+def _in_use(held: Held, resource: ResourceName) -> str:
+    texts = []
+    for node in (0, 1):
+        pods = [pod.name for pod in (*RUNNING, *ARRIVING) if held[resource, node, pod.name]]
+        count = sum(held[resource, node, name] for name in pods)
+        names = f" ({', '.join(pods)})" if pods else ""
+        texts.append(f"{count} of {PER_NODE[resource]} on NUMA {node}{names}")
+    return f"in use: {', '.join(texts)}"
 
 
 def run_table(run: DemoRun, *, colour: bool) -> str:
