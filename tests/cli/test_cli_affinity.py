@@ -17,7 +17,7 @@ CLASS = "deviceclass.resource.kubernetes.io/gpu.nvidia.com"
 @pytest.fixture
 def affinity(monkeypatch):
     def run(*objects, options=()):
-        monkeypatch.setattr("sys.stdin", io.StringIO(yaml.safe_dump_all(objects)))
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(yaml.safe_dump_all(objects).encode())))
         return Runner()("affinity", "-f", "-", *options)
 
     return run

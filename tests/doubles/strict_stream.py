@@ -10,11 +10,20 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 
-from numaplace.adapters.nri.messages import Assembler
+from numaplace.adapters.nri.messages import HEADER, Assembler
 from numaplace.adapters.nri.mux import Receiver
 
 QUEUED_FRAMES = 256
 BUFFER_BYTES = 4096
+
+
+class _CountingAssembler(Assembler):
+    @property
+    def missing_bytes(self) -> int:
+        """The number of bytes that have yet to arrive for a message whose header has been received."""
+        if len(self._buffer) < HEADER.size:
+            return self._left_to_drop
+        return HEADER.size + int(HEADER.unpack_from(self._buffer)[0]) - len(self._buffer)
 
 
 class StrictStream:
@@ -24,7 +33,7 @@ class StrictStream:
         self._receive = receive
         self._broken = broken
         self._queue: deque[bytes] = deque()
-        self._assembler = Assembler()
+        self._assembler = _CountingAssembler()
         self._over = False
 
     def take(self, frame: bytes) -> None:

@@ -42,13 +42,6 @@ class Assembler:
         self._buffer = bytearray()
         self._left_to_drop = 0
 
-    @property
-    def missing_bytes(self) -> int:
-        """The number of bytes that have yet to arrive for a message whose header has been received."""
-        if len(self._buffer) < HEADER.size:
-            return self._left_to_drop
-        return HEADER.size + int(HEADER.unpack_from(self._buffer)[0]) - len(self._buffer)
-
     def feed(self, piece: bytes) -> Iterator[Message]:
         self._buffer += piece
         while True:
