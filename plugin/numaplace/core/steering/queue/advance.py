@@ -23,14 +23,20 @@ Tick, after a deadline  ALLOWED     ALLOWED     overdue   overdue   overdue
 
 The rows for ``Listed`` assume that the kubelet has made the pod's Allocate calls. If other pods are ahead
 of the pod, ``Planned`` can also leave it waiting (``Wait``), or allow it at once. The other events change no
-phase.
+phase. After a deadline, a waiting or publishing pod is allowed without a plan, as ``busy``. If an allowed pod
+is not bound in time, its turn counts as unused.
 
-The queue has three responses to a surprise, from the mildest to the strongest:
+The queue has four responses to a surprise, from the mildest to the strongest:
 
-- ``_stop_planning``: the predicted state is in doubt. The existing plans run, but no plan is added.
-- ``_drop_steps``: the last part of the order is in doubt, because a bound pod is deleted, or because a pod
-  without a plan may overtake the unbound pods. The pods in that part get the true topology.
-- ``_interrupt``: the kubelet's next pod is in doubt. All expected pods get the true topology.
+- ``_stop_planning``: the predicted state is in doubt, for example because a running pod has ended. The
+  existing plans run, but no plan is added. Planning resumes with a new List once the expected pods have left.
+- ``_drop_steps``: a bound pod is deleted before its admission, so the kubelet may skip it. The pods before it
+  keep their plans, and the pods behind it get the true topology.
+- ``_expect_unplanned``: a pod is allowed without a plan. It could be bound before the other unbound pods, and
+  meet their topology, so their plans are dropped. If the kubelet is still occupied with an earlier pod, all
+  are planned again in the order of their bindings.
+- ``_interrupt``: the kubelet restarts, or departs from a plan, so its next pod is in doubt. All expected pods
+  get the true topology, and planning stops.
 
 ``core.steering`` defines *turn*, *gate*, *marker* and *withhold*. The package's docstring defines *expected*,
 *plan*, *step*, *grant*, *shape* and *true topology*. A *List* is a response of the kubelet's PodResources
