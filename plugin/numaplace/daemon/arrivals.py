@@ -48,5 +48,5 @@ class Arrivals:
 
     def current(self, state: NodeState, specs: Specs) -> list[Arrival]:
         self.follow(specs)
-        pods = [*state.incoming_pods(specs), *(pod for pod, _ in self._unbound.values())]
+        pods = [*state.arriving_pods(specs), *(pod for pod, _ in self._unbound.values())]
         return [Arrival(pod, self._plans.get(pod.uid, ())) for pod in pods[:MAX_PODS]]

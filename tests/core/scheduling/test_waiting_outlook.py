@@ -85,3 +85,16 @@ def test_a_pod_on_its_way_may_take_any_numa_node_unless_it_has_a_plan():
     other = pod(1, name="other")
     assert judged(pod(4), view((2, 0)), arrivals=[Arrival(other)]) == "waits"
     assert judged(pod(4), view((2, 0)), arrivals=[Arrival(other, (0,))]) == "starts"
+
+
+def test_a_pod_on_its_way_leaves_its_planned_numa_node_if_an_equal_pod_has_taken_it():
+    """Of 3 + 3 GPUs, the pod that was planned for NUMA node 1 came first, and took two of NUMA node 0."""
+    overtaken = Arrival(pod(2, name="other"), (0,))
+    assert judged(pod(2), view((3, 1)), arrivals=[overtaken]) == "waits"
+    assert judged(pod(2), view((3, 0)), arrivals=[overtaken]) == "starts"
+
+
+@pytest.mark.parametrize("planned", [(), (0,), (1,)])
+def test_devices_that_were_just_allocated_stay_taken_whichever_pods_are_on_their_way(planned):
+    node = view((2, 1), granted={GPU: frozenset({"0.2", "1.1", "1.2"})})
+    assert judged(pod(2), node, arrivals=[Arrival(pod(1, name="other"), planned)]) == "waits"

@@ -3,7 +3,7 @@
 The kubelet admits one pod at a time. So ``core.state.admission`` concludes that a pod has finished once a
 later pod is being admitted. That does not work for the most recent pod. A pod therefore also counts as
 finished when its entry in the PodResources List has been unchanged for a while. ``changing_pods`` waits
-``QUIET_SECONDS``. ``may_be_admitting_until`` waits much longer. Use the longer wait if acting too early would
+``QUIET_SECONDS``. ``admitting_pods`` waits much longer. Use the longer wait if acting too early would
 harm a container that is still waiting for a slow vendor plugin.
 """
 
@@ -43,19 +43,18 @@ class StabilityLog:
             key for key, since in self._since.items() if taken_at_seconds - since < QUIET_SECONDS
         )
 
-    def may_be_admitting_until(
+    def admitting_pods(
         self, change: ListChange, *, may_request: Callable[[PodUse], bool]
-    ) -> float | None:
-        """Return the time until which some pod may still be under admission, or ``None`` if no pod may be.
+    ) -> dict[PodKey, float]:
+        """Return the pods that may still be under admission, each with the time until which it may be.
 
         Only the pods that might request more devices count, and ``may_request`` identifies them. The time
         limit is long because a vendor plugin may respond slowly, and the kubelet has already chosen the
         container's NUMA nodes when it calls that plugin.
         """
         now = change.taken_at_seconds
-        ends = [
-            since + GRANT_GRACE_SECONDS
+        return {
+            key: since + GRANT_GRACE_SECONDS
             for key, since in self._since.items()
             if now - since < GRANT_GRACE_SECONDS and any(map(may_request, change.entries[key]))
-        ]
-        return max(ends, default=None)
+        }
