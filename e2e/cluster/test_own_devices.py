@@ -98,7 +98,8 @@ def test_to_numaplace_and_back(with_plugins: Fresh, number: int, starts_attached
     moving.run("doctor")
     assert {NVIDIA, VF} <= json.loads(moving.run()).keys()
     fresh.shell(f"kubectl uncordon {node.name}")
-    assert plugin_pods(fresh, node) == []
+    # doctor waits only for a plugin's process, which its pod outlives (vendors/test_vendor_takeover.py).
+    until(lambda: not plugin_pods(fresh, node), "the plugins' pods to go")
     fresh.wait_for_devices(NVIDIA, VF)
     assert holdings(with_gpu, with_vf) == before
     fresh.shell(f"kubectl delete pod {with_vf} --grace-period=1")
