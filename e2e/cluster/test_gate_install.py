@@ -1,4 +1,4 @@
-"""The binding gate as the chart installs it, with the values of docs/examples/values-telco.yaml."""
+"""The binding gate as the chart installs it, with the goal spread."""
 
 from __future__ import annotations
 
@@ -8,10 +8,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-import yaml
 from cluster.api import Json
 from cluster.helm import CHART
-from cluster.shell import REPOSITORY, Shell
+from cluster.shell import Shell
 from cluster.testsite import DAEMON_PODS, NAMESPACE, RELEASE, Site
 from harness.flows import run_one_by_one
 from harness.hardware import VF
@@ -20,7 +19,7 @@ from harness.waiters import until
 
 _GATE_PODS = f"{DAEMON_PODS}?labelSelector=app.kubernetes.io/name%3Dnumaplace-gate"
 _WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
-_GOAL = {"goal": yaml.safe_load((REPOSITORY / "docs/examples/values-telco.yaml").read_text())["goal"]}
+_GOAL = {"goal": "spread"}
 
 pytestmark = pytest.mark.timeout(600)
 

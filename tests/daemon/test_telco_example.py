@@ -1,18 +1,15 @@
-"""The configuration of docs/examples/values-telco.yaml on a node whose VFs another plugin serves."""
+"""The configuration of the chart's goal spread, on a node whose VFs another plugin serves."""
 
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 
 from daemon_site import PATIENT, VF, http_anywhere, pod, until
 from numaplace.core.model.names import GOALS, MARKER
 from numaplace.demo.emulator import ContainerSpec
 from steering_site import GIB, quiet, steering, steering_site
 from turn_requests import turn
-from yaml_text import read_yaml
 
-VALUES = read_yaml((Path(__file__).parents[2] / "docs/examples/values-telco.yaml").read_text())
 TIMES = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_seconds=0.02)
 
 
@@ -20,7 +17,7 @@ async def test_pods_of_several_sizes_with_and_without_vfs_are_spread(root):
     site = steering_site(root)
     # The chart's part is tested in tests/chart/test_chart_render_gate.py.
     config = {
-        "strategy": GOALS[VALUES["goal"]].value,
+        "strategy": GOALS["spread"].value,
         "kubelet": steering(site)["kubelet"],
         "resources": [],
         "gate": {"serviceAccount": "numaplace/numaplace-gate", "marker": True},

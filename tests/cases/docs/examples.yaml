@@ -16,6 +16,5 @@ scenario*.yaml: tests/simulate/test_cli_simulate.py::test_an_example_fits_100_co
 split-daemonset.jq: e2e/operators/test_node_pool.py::test_a_split_daemon_set_redirects_labelled_nodes_only
 story-[1-5].yaml: tests/docs/test_stories_page.py::test_a_story
 test-pod.yaml: e2e/cluster/test_guide.py::test_the_readme_then_the_upgrade_then_the_removal
-values-telco.yaml: e2e/cluster/test_gate_install.py
 values.yaml: e2e/cluster/test_guide.py::test_the_readme_then_the_upgrade_then_the_removal
 widgets.yaml: e2e/cluster/test_plain_manifests.py::test_the_example_configuration_spreads_vfs_and_serves_widgets
