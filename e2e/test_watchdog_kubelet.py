@@ -28,7 +28,8 @@ def test_a_frozen_daemon_fails_only_the_pod_under_admission(tools, scratch, logs
 
         def assert_recovers(fault):
             began = time.monotonic()
-            assert rejection().reason == "UnexpectedAdmissionError"
+            rejected = rejection()
+            assert (rejected.reason, "rpc error" in rejected.message) == ("UnexpectedAdmissionError", True)
             assert until(lambda: daemon.process.exit_code, "the daemon to exit") == -signal.SIGKILL
             assert rejection() is None
             report.lines.append(f"After {fault}, the next pod ran within {time.monotonic() - began:.1f} s")

@@ -90,10 +90,7 @@ class ClusterNodes:
         return frozenset(one["name"] for one in states if "running" in one["state"])
 
     def rejected(self, name: str) -> Rejected | None:
-        status = self.api.get(f"{_PODS}/{name}")["status"]
-        if status.get("phase") != "Failed":
-            return None
-        return Rejected(str(status.get("reason")), str(status.get("message")))
+        return Rejected.of(self.api.get(f"{_PODS}/{name}")["status"])
 
     def held(self) -> dict[str, dict[str, Held]]:
         return {

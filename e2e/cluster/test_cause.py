@@ -27,6 +27,7 @@ from cluster.helm import CHART
 from cluster.kubelet import DEVICE_PLUGINS, POD_RESOURCES, Kubelet
 from cluster.nodes import NodeSpec, space
 from harness import podresources
+from harness.backend import Rejected
 from harness.cri import StubRuntime
 from harness.daemon import COMMAND, Daemon
 from harness.kubelet import KubeletOptions
@@ -114,7 +115,8 @@ class Worker:
             status = self.api.get(f"{PODS}/{name}")["status"]
             return status if status["phase"] == "Failed" or status.get("containerStatuses") else None
 
-        reason = _wait(decided, f"the admission of {name}").get("reason", "")
+        rejected = Rejected.of(_wait(decided, f"the admission of {name}"))
+        reason = rejected.reason if rejected else ""
         if not reason:
             self.running.append(name)
         return name, reason

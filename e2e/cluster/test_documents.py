@@ -19,6 +19,7 @@ from cluster.testsite import Site
 from harness.flows import run_one_by_one
 from harness.hardware import NVIDIA
 from harness.pods import Pod
+from harness.waiters import until
 
 _TABLE: list[dict[str, Any]] = yaml.safe_load((REPOSITORY / "tests/cases/docs/commands.yaml").read_text())
 ROWS = [row for row in _TABLE if "cluster" in row]
@@ -69,6 +70,17 @@ def _named(command: str, site: Site) -> str:
     for name, real in (("worker-1", site.node.name), ("<node>", site.node.name)):
         command = command.replace(name, real)
     return command.replace("<pod>", site.node.daemon_pod()) if "<pod>" in command else command
+
+
+def test_the_log_of_a_crashed_daemon(site: Site, shell: Shell, train: None) -> None:
+    """The other node's daemon stays ready, so that a command for the whole DaemonSet would read its log."""
+    (command,) = (row["command"] for row in _TABLE if row["command"].endswith(" --previous"))
+    site.wait_rolled_out()
+    decision, crashed = site.node.decisions("train")[-1], site.node.daemon_container()
+    site.node.signal_daemon("KILL")
+    until(lambda: site.node.daemon_container() != crashed, "the next container", limit_seconds=90)
+    assert decision in map(json.loads, shell(_named(command, site)).out.splitlines())
+    site.wait_rolled_out()
 
 
 def test_memory_is_as_documented(site: Site) -> None:

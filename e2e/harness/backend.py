@@ -11,7 +11,7 @@ from typing import Protocol
 
 import grpc
 
-from harness import podresources
+from harness import podresources, troubleshooting
 from harness.cri import CreatedContainer, StubRuntime
 from harness.kubelet import NODE_NAME, Kubelet, KubeletOptions
 from harness.logs import LogKeeper
@@ -27,6 +27,15 @@ class Rejected:
 
     reason: str
     message: str
+
+    @classmethod
+    def of(cls, status: Mapping[str, object]) -> Rejected | None:
+        """Read a pod's status. Each rejection that a test meets must have its entry in the manual."""
+        if status.get("phase") != "Failed":
+            return None
+        rejected = cls(str(status.get("reason")), str(status.get("message")))
+        troubleshooting.assert_explains(rejected.reason, rejected.message)
+        return rejected
 
 
 class Backend(Protocol):
@@ -93,11 +102,11 @@ class SimulatedNode:
         self.runtime.crash(_full(name))
 
     def rejected(self, name: str) -> Rejected | None:
-        return _rejection(self.kubelet.pods().get(_full(name), {}))
+        return Rejected.of(self.kubelet.pods().get(_full(name), {}))
 
     def all_rejected(self) -> dict[str, Rejected]:
         """Return the reason for each pod that the kubelet rejected, by name."""
-        found = {name: _rejection(status) for name, status in self.kubelet.pods().items()}
+        found = {name: Rejected.of(status) for name, status in self.kubelet.pods().items()}
         return {_short(name): refusal for name, refusal in found.items() if refusal is not None}
 
     def all_running(self) -> dict[str, frozenset[str]]:
@@ -152,12 +161,6 @@ def _full(pod: str) -> str:
 
 def _short(name: str) -> str:
     return name.removesuffix(f"-{NODE_NAME}")
-
-
-def _rejection(status: Mapping[str, object]) -> Rejected | None:
-    if status.get("phase") != "Failed":
-        return None
-    return Rejected(str(status.get("reason")), str(status.get("message")))
 
 
 _numbers = itertools.count(1)

@@ -29,7 +29,7 @@ KERNEL_TUNABLES: Mapping[str, int] = {
 
 @dataclass(frozen=True, slots=True)
 class NumaNode:
-    """One NUMA node. Each CPU is a core of its own; each node is a socket of its own.
+    """One NUMA node, which is a socket of its own.
 
     ``hugepages_bytes`` are in pages of 2 MiB, and part of ``memory_bytes``.
     """
@@ -46,9 +46,10 @@ class NumaNode:
 
 @dataclass(frozen=True, slots=True)
 class SimulatedTopology:
-    """All NUMA nodes of the node, ids ascending."""
+    """All NUMA nodes of the node, ids ascending. The threads of a core have consecutive CPU numbers."""
 
     nodes: tuple[NumaNode, ...]
+    threads_per_core: int = 1
 
     @classmethod
     def uniform(
@@ -105,12 +106,14 @@ class SimulatedTopology:
         _write(folder / "cpulist", _list(node.cpus))
         _write(folder / "hugepages/hugepages-2048kB/nr_hugepages", node.hugepages)
         for cpu in node.cpus:
+            core = cpu // self.threads_per_core
+            siblings = _list(one for one in node.cpus if one // self.threads_per_core == core)
             for base in (folder / f"cpu{cpu}", system / f"cpu/cpu{cpu}"):
                 _write(base / "online", 1)
-                _write(base / "topology/core_id", cpu)
+                _write(base / "topology/core_id", core)
                 _write(base / "topology/physical_package_id", node.id)
                 _write(base / "topology/die_id", 0)
-                _write(base / "topology/thread_siblings_list", cpu)
+                _write(base / "topology/thread_siblings_list", siblings)
 
 
 def _cpuinfo(node: NumaNode) -> str:
