@@ -3,7 +3,7 @@
 After each event, the node must have the twin's devices, and the next pod must be paired and follow the goal.
 A working daemon may delay neither by more than ``life.site.LAG_SECONDS``.
 
-Of the exceptions in docs/internals/relay.md, two occur: a last exit may add a stream, and a plugin's exit is
+Of the exceptions in docs/relay.md, two occur: a last exit may add a stream, and a plugin's exit is
 missed until the daemon's container is back.
 """
 

@@ -3,6 +3,8 @@
 Such a registration is called *parked*. That happens, for example, if the configuration does not allow the
 plugin's resource. The registration is kept because a reload of the configuration may allow the resource, and
 the plugin would not register again.
+
+It is not rejected, because some plugins exit when their registration fails.
 """
 
 from __future__ import annotations
