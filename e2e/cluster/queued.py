@@ -16,6 +16,10 @@ from numaplace.core.topology_manager.options import PolicyName
 LABEL = "numaplace.io/wait-for-alignment"
 
 
+def volumes_of(claim: str) -> list[object]:
+    return [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
+
+
 class GpuPool:
     """Nodes with 4 + 4 GPUs and the goal ``pack``. ``fillers`` have one GPU each, by node and NUMA node."""
 
@@ -30,9 +34,9 @@ class GpuPool:
         self.cluster.api.create(PODS, pod)
         return name
 
-    def new_volume(self) -> list[object]:
-        """Return a pod's ``volumes`` with a claim that the scheduler binds when it has chosen a node."""
-        api, name, size = self.cluster.api, unique("new"), {"storage": "1Gi"}
+    def create_claim(self, name: str) -> str:
+        """Create a volume claim that the scheduler binds when it has chosen a node, and return its name."""
+        api, size = self.cluster.api, {"storage": "1Gi"}
         late = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
         api.create("/apis/storage.k8s.io/v1/storageclasses", {"metadata": {"name": name}, **late})
         shared = {"accessModes": ["ReadWriteOnce"], "storageClassName": name}
@@ -43,7 +47,7 @@ class GpuPool:
             api.create(path, {"metadata": {"name": name}, "spec": shared | spec})
         volume = f"/api/v1/persistentvolumes/{name}"
         self.cluster.wait(lambda: api.get(volume)["status"]["phase"] == "Available", "the volume")
-        return [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
+        return name
 
     def leave_free(self, layout: Sequence[tuple[int, int]]) -> None:
         """Replace all pods by fillers, and leave as many GPUs free as ``layout`` says for each NUMA node.

@@ -10,7 +10,8 @@ from datetime import datetime, timedelta
 import pytest
 from cluster.api import Json
 from cluster.gated import PODS, GatedCluster, denial_of
-from cluster.queued import LABEL, GpuPool, gpu_pool
+from cluster.queued import LABEL, GpuPool, gpu_pool, volumes_of
+from harness.pods import unique
 from numaplace.core.topology_manager.options import PolicyName
 
 NODES = 8
@@ -136,16 +137,21 @@ def test_a_namespaces_label_holds_a_pod_until_either_label_releases_it(pool: Gpu
     pool.wait_placed([second])
 
 
-@pytest.mark.parametrize("queue", ["no room", "a scheduling gate"])
+@pytest.mark.parametrize("queue", ["no room", "a scheduling gate", "a missing claim"])
 def test_a_queued_pod_with_a_new_volume_waits(pool: GpuPool, queue: str) -> None:
     """The scheduler nominates a node while it binds the volume, as it does for a preemptor."""
     cluster, node = pool.cluster, next(iter(pool.nodes.kubelets))
     gates = [{"name": "example.com/queue"}] if queue == "a scheduling gate" else []
     pool.leave_free([])
-    pod = pool.create(2, "1h", volumes=pool.new_volume(), schedulingGates=gates)
+    claim, is_late = unique("new"), queue == "a missing claim"
+    if not is_late:
+        pool.create_claim(claim)
+    pod = pool.create(2, "1h", volumes=volumes_of(claim), schedulingGates=gates)
     cluster.wait(lambda: gates or pod in pool.nodes.unschedulable, "the pod to be queued")
     pool.free(node, 0)
     pool.free(node, 1)
+    if is_late:
+        pool.create_claim(claim)
     if gates:
         cluster.kubectl("patch", "pod", pod, "--type=merge", '--patch={"spec": {"schedulingGates": null}}')
     _held(pool, pod)
@@ -172,7 +178,7 @@ def test_a_preemptor_and_a_pod_with_an_invalid_value_start_with_an_event(
 
     victim = pool.create(2, "true", priorityClassName="low", terminationGracePeriodSeconds=0)
     starts_with_event(victim, 'the pod has the value "true"')
-    volumes = pool.new_volume() if has_volume else []
+    volumes = volumes_of(pool.create_claim(unique("new"))) if has_volume else []
     starts_with_event(pool.create(2, "1h", volumes=volumes), "has preempted others")
 
 

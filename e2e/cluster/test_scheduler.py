@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -18,7 +19,10 @@ import pytest
 import yaml
 from cluster.anycluster import KUBELET_CONFIGURATION
 from cluster.exporter import OBJECTS, exporting
-from cluster.testsite import Site
+from cluster.gated import PODS, denial_of
+from cluster.shell import REPOSITORY
+from cluster.testsite import DAEMON_PODS, Site
+from harness.flows import run_one_by_one
 from harness.hardware import AMD, NVIDIA, VF
 from harness.pods import Pod, unique
 from harness.process import Process
@@ -41,6 +45,7 @@ BURST: tuple[tuple[int, Mapping[str, int]], ...] = (
 Where two of them are, a node of two NUMA nodes has 6 VFs left, and no room for a third.
 """
 
+_GATE_PODS = f"{DAEMON_PODS}?labelSelector=app.kubernetes.io/name%3Dnumaplace-gate"
 _DEFINITION = (
     "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/noderesourcetopologies.topology.node.k8s.io"
 )
@@ -67,9 +72,10 @@ def aligned(site: Site) -> Iterator[Site]:
     site.configure("most-allocated")
 
 
-def configure(site: Site, *, told: bool) -> None:
+def configure(site: Site, *, told: bool, **values: object) -> None:
     config = {"cluster": {"nodeResourceTopology": told}, "kubelet": {"configFile": KUBELET_CONFIGURATION}}
-    site.configure("most-allocated", over={"config": config, "nodeResourceTopologyCRD": {"create": True}})
+    values |= {"config": config, "nodeResourceTopologyCRD": {"create": True}}
+    site.configure("most-allocated", over=values)
 
 
 def told_of(site: Site, node: str) -> tuple[Mapping[str, str], list[int]]:
@@ -193,3 +199,31 @@ def test_a_scheduler_that_is_told(aligned: Site, tmp_path: Path) -> None:
     assert not told.refused
     # More pods run, or as many sooner.
     assert (told.running, -told.seconds) > (exported.running, -exported.seconds)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.skipif(not os.environ.get("NUMAPLACE_CLUSTER_SCHEDULER"), reason="this scheduler was not built")
+def test_under_restricted_only_the_gate_keeps_a_pod_from_its_rejection(aligned: Site, tmp_path: Path) -> None:
+    site, node = aligned, aligned.node
+    page = (REPOSITORY / "docs/node-resource-topology.md").read_text()
+    (advised,) = map(yaml.safe_load, re.findall(r"`(gate: .*?)`", page))
+
+    def outcome(values: Mapping[str, object]) -> str:
+        """Send a pod with 5 VFs to a node that has 3 + 3 free."""
+        configure(site, told=True, goal="pack", **values)
+        site.kubectl("rollout", "status", "deployment/numaplace-gate", limit_seconds=180)
+        until(lambda: len(site.api.items(_GATE_PODS)) == 2, "the former replicas to go")
+        run_one_by_one(node, [Pod.of(unique("filler"), {VF: 5}) for _ in range(2)], limit_seconds=60)
+        manifest = Pod.of(unique("wide"), {VF: 5}).manifest()
+        manifest["spec"] |= {"schedulerName": NAME, "nodeSelector": {"kubernetes.io/hostname": node.name}}
+        path = f"{PODS}/{site.api.create(PODS, manifest)['metadata']['name']}"
+        with topology_aware(site, tmp_path):
+            found = until(lambda: (pod := site.api.get(path))["status"].get("reason") or denial_of(pod), "it")
+        site.api.delete(path, grace_seconds=0)
+        site.both.clear()
+        return found
+
+    with node.kubelet_with({"topologyManagerPolicy": "restricted"}):
+        assert outcome({}) == "TopologyAffinityError"
+        assert "would reject the pod" in outcome(advised)
+    configure(site, told=True)
