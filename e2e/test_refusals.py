@@ -11,14 +11,14 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from harness.backend import Rejected, SimulatedNode, Tools, simulated_node
+from harness.backend import SimulatedNode, Tools, simulated_node
 from harness.equipped import EquippedNode, equipped_node
 from harness.hardware import NVIDIA, NVIDIA_PER_NODE
 from harness.kubelet import KubeletOptions
 from harness.logs import LogKeeper
 from harness.pods import Pod, unique
+from harness.rejections import PAGE, Rejected
 from harness.topology import SimulatedTopology
-from harness.troubleshooting import PAGE
 from harness.waiters import until
 
 ALIGNING = "single-numa-node"

@@ -12,6 +12,7 @@ from cluster.api import Api, Json
 from harness import podresources
 from harness.podresources import Held
 from harness.pods import EXIT_COMMAND, Pod
+from harness.rejections import Rejected
 from harness.waiters import until
 
 _PODS = "/api/v1/namespaces/default/pods"
@@ -33,14 +34,6 @@ class Inside:
     devices: frozenset[str]
     cpus: str
     memory_nodes: str
-
-
-@dataclass(frozen=True, slots=True)
-class Rejected:
-    """Why the kubelet rejected a pod."""
-
-    reason: str
-    message: str
 
 
 class ClusterNodes:

@@ -27,13 +27,13 @@ from cluster.helm import CHART
 from cluster.kubelet import DEVICE_PLUGINS, POD_RESOURCES, Kubelet
 from cluster.nodes import NodeSpec, space
 from harness import podresources
-from harness.backend import Rejected
 from harness.cri import StubRuntime
 from harness.daemon import COMMAND, Daemon
 from harness.kubelet import KubeletOptions
 from harness.pages import samples_of
 from harness.plugin import SmallPlugin
 from harness.pods import Container, Pod
+from harness.rejections import Rejected
 from harness.waiters import until
 from kubectl_plugin.api_objects import daemon
 

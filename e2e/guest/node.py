@@ -24,6 +24,7 @@ from harness.image import one_program_image
 from harness.kubelet import KubeletOptions
 from harness.podresources import Held
 from harness.pods import Pod
+from harness.rejections import Rejected
 from harness.waiters import until
 from numaplace.adapters.host.host import parse_cpulist
 
@@ -54,14 +55,6 @@ state = "/run/containerd"
     BinaryName = "/payload/bin/runc"
     SystemdCgroup = {json.dumps(systemd)}
 """
-
-
-@dataclass(frozen=True, slots=True)
-class Rejected:
-    """Why the kubelet rejected a pod."""
-
-    reason: str
-    message: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,10 +204,7 @@ class GuestNode:
         return frozenset(one["name"] for one in states if "running" in one["state"])
 
     def rejected(self, name: str) -> Rejected | None:
-        status = self._pods().get(f"{name}-{NODE_NAME}", {})
-        if status.get("phase") != "Failed":
-            return None
-        return Rejected(str(status.get("reason")), str(status.get("message")))
+        return Rejected.of(self._pods().get(f"{name}-{NODE_NAME}", {}))
 
     def _pods(self) -> Mapping[str, Mapping[str, Any]]:
         # Cache the response: ``harness.flows`` polls too often for a kubelet on an emulated CPU.

@@ -11,31 +11,15 @@ from typing import Protocol
 
 import grpc
 
-from harness import podresources, troubleshooting
+from harness import podresources
 from harness.cri import CreatedContainer, StubRuntime
 from harness.kubelet import NODE_NAME, Kubelet, KubeletOptions
 from harness.logs import LogKeeper
 from harness.podresources import Held
 from harness.pods import Pod, StaticPodFolder
+from harness.rejections import Rejected
 from harness.topology import SimulatedTopology
 from harness.waiters import until
-
-
-@dataclass(frozen=True, slots=True)
-class Rejected:
-    """Why the kubelet rejected a pod."""
-
-    reason: str
-    message: str
-
-    @classmethod
-    def of(cls, status: Mapping[str, object]) -> Rejected | None:
-        """Read a pod's status. Each rejection that a test meets must have its entry in the manual."""
-        if status.get("phase") != "Failed":
-            return None
-        rejected = cls(str(status.get("reason")), str(status.get("message")))
-        troubleshooting.assert_explains(rejected.reason, rejected.message)
-        return rejected
 
 
 class Backend(Protocol):

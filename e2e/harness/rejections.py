@@ -1,9 +1,10 @@
-"""Searches docs/troubleshooting.md for a rejected pod's message, as the pod's owner would."""
+"""Reads why a pod was rejected, and searches docs/troubleshooting.md for it, as the pod's owner would."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs/troubleshooting.md").read_text()
@@ -14,7 +15,24 @@ _BY_A_MANAGER = re.compile(
 """The page omits rejections that have nothing to do with devices, CPUs or memory, such as disk pressure."""
 
 
-def assert_explains(reason: str, message: str) -> None:
+@dataclass(frozen=True, slots=True)
+class Rejected:
+    """Why the kubelet rejected a pod."""
+
+    reason: str
+    message: str
+
+    @classmethod
+    def of(cls, status: Mapping[str, object]) -> Rejected | None:
+        """Read a pod's status. Each rejection that a test meets must have its entry in the manual."""
+        if status.get("phase") != "Failed":
+            return None
+        rejected = cls(str(status.get("reason")), str(status.get("message")))
+        _assert_explained(rejected.reason, rejected.message)
+        return rejected
+
+
+def _assert_explained(reason: str, message: str) -> None:
     """Fail if a resource manager has rejected the pod, and the page lacks the reason or the message."""
     if not _BY_A_MANAGER.search(message):
         return
