@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-import yaml
 from cluster.builds import built
+from cluster.drop_in import printed_commands, start_with_drop_in
 from cluster.gated import PODS, Worker
 from cluster.manual import Commands
 from cluster.story_cluster import StoryCluster, story_cluster
@@ -53,7 +53,7 @@ def worker(cluster: StoryCluster, request: pytest.FixtureRequest) -> Iterator[Wo
 
 
 def check(cluster: StoryCluster, worker: Worker, change: Settings | None) -> str:
-    """Take step 1, with the user's own settings if there are any. Return the command's messages."""
+    """Run the command, with the user's own settings if there are any. Return the command's messages."""
     heading = "Steps" if change is None else "Check your own settings"
     messages = Commands(
         cluster.shell, PAGE, heading, {"worker-1": worker.name, EXAMPLE: json.dumps(change)}
@@ -63,15 +63,17 @@ def check(cluster: StoryCluster, worker: Worker, change: Settings | None) -> str
 
 
 def apply(cluster: StoryCluster, worker: Worker, messages: str) -> None:
-    """Take the other steps, with the printed commands and settings. The boot rule is left out."""
-    drain, removal, doctor, uncordon = re.findall(r"(?m)^ {5}((?:kubectl|rm) .*)$", messages)
+    """Take the steps, with the printed commands and settings. The boot rule is left out."""
+    commands = (one for one in printed_commands(messages) if "tmpfiles" not in one)
+    drain, removal, doctor, confirmation, uncordon = commands
     with cluster.daemon_set():
         cluster.shell(drain)
     worker.kubelet.kill()
     cluster.shell(removal)
-    worker.kubelet.restart_with(yaml.safe_load((cluster.shell.folder / "90-numa.conf").read_text()))
+    start_with_drop_in(worker.kubelet, cluster.shell.folder / "90-numa.conf")
     cluster.wait_until_steering(worker)
     cluster.shell(doctor)
+    assert "needs no change" in cluster.shell(confirmation).err
     cluster.shell(uncordon)
 
 
@@ -129,7 +131,7 @@ def test_the_check_agrees_with_a_restricted_kubelet(
         gated.clear()
 
 
-def test_without_step_4_an_option_alone_stops_the_kubelet(worker: Worker) -> None:
+def test_with_the_old_state_an_option_alone_stops_the_kubelet(worker: Worker) -> None:
     """A kubelet serves PodResources before its CPU manager has started, so wait for the manager each time."""
     kubelet = worker.kubelet
     state = Path(kubelet.paths["devicePluginDirectory"]).with_name("cpu_manager_state")

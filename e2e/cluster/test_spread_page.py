@@ -1,7 +1,7 @@
 """Both paths of docs/steering.md, word for word, on a node with EKS's reservations and six running replicas.
 
-The commands, their order and their output come from the page. The test does only what its sentences say: it
-edits ``values.yaml`` and the kubelet's configuration, and waits where the page says to wait.
+The commands, their order and their output come from the page, or from ``kubelet-config``. The test does only
+what their sentences say: it edits ``values.yaml`` and the kubelet's configuration, and waits where told to.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 from cluster.builds import built
+from cluster.drop_in import printed_commands, start_with_drop_in
 from cluster.fresh import Fresh, fresh_cluster
 from cluster.kubelet import STATE
 from docs.doc_commands import blocks, excerpts, shows
@@ -31,12 +32,20 @@ EKS = {
 }
 """nodeadm's values for 64 CPUs and 110 pods. The harness has the same eviction threshold for memory."""
 
+STEPS = section("Set it up").replace(section("Install numaplace"), "")
+PINNED_STEPS = STEPS.replace("{cpu: 230m}", "{cpu: 230m, memory: 1465Mi}")
+
 REPLICAS = [f"db-{number}" for number in range(6)]
 
 
+@pytest.fixture(scope="module", params=[0, 1], ids=["plain", "hugepages"])
+def hugepages_gib(request: pytest.FixtureRequest) -> int:
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def fresh_session() -> Iterator[Fresh]:
-    topology = SimulatedTopology.uniform(2, cpus_each=32, memory_gib_each=8)
+def fresh_session(hugepages_gib: int) -> Iterator[Fresh]:
+    topology = SimulatedTopology.uniform(2, cpus_each=32, memory_gib_each=8, hugepages_gib_each=hugepages_gib)
     with fresh_cluster(built("scratch"), topology=topology) as cluster:
         yield cluster
 
@@ -51,6 +60,7 @@ class Reader:
         self._api = fresh.site.api
         self._values = fresh.checkout / "values.yaml"
         self.boot_rule = fresh.checkout / Path(BOOT_RULE_FILE).name
+        self.boot_rule.unlink(missing_ok=True)
         self.state = fresh.large[self.node.name].space.outside(STATE)
         self._own = {
             "worker-1": self.node.name,
@@ -91,7 +101,7 @@ class Reader:
             if command == "systemctl stop kubelet":
                 self.kubelet.kill()
             elif command == "systemctl start kubelet":
-                self.kubelet.restart_with(yaml.safe_load((self.fresh.checkout / "90-numa.conf").read_text()))
+                start_with_drop_in(self.kubelet, self.fresh.checkout / "90-numa.conf")
             elif "numaplace doctor" in command:
                 until(lambda c=command, e=excerpt: shows(self._run(f"{c} || true"), e), excerpt)
                 self._run(command)
@@ -99,6 +109,30 @@ class Reader:
                 if "numaplace inspect" in command:
                     self._wait_for_replicas()
                 assert shows(self._run(command), excerpt), f"{command} does not print:\n{excerpt}"
+
+    def follow_the_terminal(self) -> None:
+        """Run the page's check, and then only the commands that it prints."""
+        ((check, _),) = excerpts(self._file(section("Check the sizes of your pods")))
+        for command in printed_commands(self._run(check)):
+            if command.startswith("rm "):
+                self.kubelet.kill()
+            if "numaplace doctor" in command:
+                start_with_drop_in(self.kubelet, self.fresh.checkout / "90-numa.conf")
+                until(lambda c=command: "no problem found" in self._run(f"{c} || true"), "doctor")
+            said = self._run(self._localized(command))
+            assert not printed_commands(said), "the confirmation has failed"
+        self._wait_for_replicas()
+
+    def pins_memory(self) -> bool:
+        configz = self.fresh.site.api.get(f"/api/v1/nodes/{self.node.name}/proxy/configz")
+        return configz["kubeletconfig"]["memoryManagerPolicy"] == "Static"
+
+    def assert_spread(self, *, pinned: bool) -> None:
+        assert self.balance() == {0: 3, 1: 3}
+        assert self.starts() == dict.fromkeys(REPLICAS, 2)
+        assert (self.pins_memory(), self.boot_rule.exists()) == (pinned, pinned)
+        if pinned:
+            assert self.boot_rule.read_text().replace(str(self.state), str(STATE)) == BOOT_RULE
 
     def balance(self) -> Counter[int]:
         """Count the replicas by the NUMA node of the CPUs that the runtime has given them."""
@@ -113,11 +147,14 @@ class Reader:
             counts[pod["metadata"]["name"]] += pod["status"]["containerStatuses"][0]["restartCount"]
         return dict(counts)
 
-    def _file(self, text: str) -> Path:
+    def _localized(self, text: str) -> str:
         for old, new in self._own.items():
             text = text.replace(old, new)
+        return text
+
+    def _file(self, text: str) -> Path:
         file = self.fresh.checkout / "section.md"
-        file.write_text(text)
+        file.write_text(self._localized(text))
         return file
 
     def _run(self, command: str) -> str:
@@ -143,12 +180,24 @@ def reader(fresh: Fresh, request: pytest.FixtureRequest) -> Iterator[Reader]:
         )
 
 
-def test_the_path_with_a_policy(reader: Reader) -> None:
+def test_the_path_with_a_policy(reader: Reader, hugepages_gib: int) -> None:
+    """With hugepages, the output has pinned memory, so the reader also adds the rule for each boot."""
+    rule = section("Pin the memory").partition("When you")[2]
     reader.install()
-    reader.follow(section("Set it up").replace(section("Install numaplace"), ""))
-    assert reader.balance() == {0: 3, 1: 3}
-    assert reader.starts() == dict.fromkeys(REPLICAS, 2)
-    assert reader.boot_rule.read_text().replace(str(reader.state), str(STATE)) == BOOT_RULE
+    reader.follow(rule + PINNED_STEPS if hugepages_gib else STEPS)
+    reader.assert_spread(pinned=bool(hugepages_gib))
+
+
+def test_the_path_with_pinned_memory(reader: Reader) -> None:
+    reader.install()
+    reader.follow(section("Pin the memory") + PINNED_STEPS.partition("### Add the other nodes")[2])
+    reader.assert_spread(pinned=True)
+
+
+def test_the_printed_steps_alone(reader: Reader, hugepages_gib: int) -> None:
+    reader.install()
+    reader.follow_the_terminal()
+    reader.assert_spread(pinned=bool(hugepages_gib))
 
 
 def test_the_path_with_nri(reader: Reader) -> None:

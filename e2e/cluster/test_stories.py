@@ -11,6 +11,7 @@ import signal
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 import yaml
@@ -19,7 +20,7 @@ from cluster.bystanders import OPTED_OUT, Bystanders
 from cluster.gated import MARKER, NAMESPACE, PODS, Worker, denial_of
 from cluster.kep_rule import LEAST, LOWEST_ID, MOST, Machine
 from cluster.story_cluster import NUMA_NODES, StoryCluster, allocatable, story_cluster
-from docs.stories_page import KUBELET, STORIES, section
+from docs.stories_page import INSTALL, KUBELET, PAGE, STORIES, section
 from harness.hardware import NVIDIA, VF
 from harness.pods import Container, Pod, unique
 
@@ -277,10 +278,10 @@ def deploy(cluster: StoryCluster, worker: Worker, pod: Pod, replicas: int) -> No
 
 
 def rejected_by_the_check(
-    cluster: StoryCluster, worker: Worker, heading: str = "Check the sizes of your pods"
+    cluster: StoryCluster, worker: Worker, heading: str = "Check the sizes of your pods", page: Path = PAGE
 ) -> list[str]:
     """Return the Deployments whose pods the section's check rejects."""
-    (commands,) = re.findall(r"(?s)```sh\n(.*?)```", section(heading))
+    (commands,) = re.findall(r"(?s)```sh\n(.*?)```", section(heading, page))
     output = cluster.shell(f"{commands.replace('worker-1', worker.name)}true").err
     rejected = re.findall(r"(?m)^  default/([a-z]+)-\S+: ", output)
     assert rejected or re.search("and admit|needs no change", output), output
@@ -338,7 +339,7 @@ def test_the_check_for_openshift_finds_the_pods_that_whole_cores_stop(
         deploy(cluster, worker, pod, 1)
     gated.wait_running(3)
     assert rejected_by_the_check(cluster, worker) == []
-    assert rejected_by_the_check(cluster, worker, "On OpenShift, check for whole cores") == ["dpdk", "odd"]
+    assert rejected_by_the_check(cluster, worker, "OpenShift", INSTALL) == ["dpdk", "odd"]
     with cluster.daemon_set():
         cluster.page("Drain the node", worker).run()
     with worker.kubelet.running_with({"cpuManagerPolicyOptions": {"full-pcpus-only": "true"}}):

@@ -52,7 +52,7 @@ _PASSED_FLAGS = (
     *_FOLLOW_FLAGS,
     *("-p", "--previous", "--timestamps", "--prefix", "--all-containers", "--all-pods", "--ignore-errors"),
     "--insecure-skip-tls-verify-backend",
-    *("--on-node", "--compare", "--from-node", "--verbose"),
+    *("--on-node", "--compare", "--from-node", "--verbose", "--pin-memory", "--no-pin-memory"),
 )
 """The options of ``kubectl logs`` and numaplace that have no value, so the next word can be a node."""
 

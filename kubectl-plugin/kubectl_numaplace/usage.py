@@ -153,13 +153,14 @@ are ok. It changes nothing.
 Exit code 1: there is a problem.""",
     ),
     "kubelet-config": Help(
-        "kubelet-config NODE [-f FILE]",
+        "kubelet-config NODE [--pin-memory | --no-pin-memory] [-f FILE]",
         "kubelet-config worker-1 >90-numa.conf",
         """\
-Prints the kubelet settings that the node must change to align whole pods: the policy single-numa-node,
-the scope pod, both static managers, and reservations that suit them. With -f, takes the settings in FILE
-(- is standard input) instead. Checks that the kubelet would start and admit the running pods, and prints
-the remaining steps on standard error. It changes nothing.
+Prints a drop-in file with which the node's kubelet aligns whole pods: the policy single-numa-node, the
+scope pod, the static CPU manager, and a reserved CPU. It pins the memory if the node has hugepages or pins
+it already, unless an option says otherwise. With -f, takes the settings in FILE (- is standard input)
+instead. Checks that the kubelet would start and admit the running pods, and prints the remaining steps on
+standard error. It changes nothing.
 Exit code 1: the settings cannot be used.""",
     ),
     "config": Help(

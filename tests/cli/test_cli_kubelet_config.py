@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,6 +14,7 @@ import pytest
 from cli_runner import Result
 from doubles.apiserver import FakeApiServer
 from doubles.host import FakeHost
+from numaplace.adapters.kubelet.config.values import merge_patch
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.config.yamlfile.document import yaml_text
@@ -23,12 +25,13 @@ from yaml_text import read_yaml
 
 GIB = 1 << 30
 HEADER = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration"}
-STORIES = {
+ALIGNED = {
     "topologyManagerPolicy": "single-numa-node",
     "topologyManagerScope": "pod",
     "cpuManagerPolicy": "static",
-    "memoryManagerPolicy": "Static",
 }
+STORIES = ALIGNED | {"memoryManagerPolicy": "Static"}
+PIN, UNPIN = "--pin-memory", "--no-pin-memory"
 DISKS = {"nodefs.available": "10%"}
 KUBEADM = {"evictionHard": {"memory.available": "100Mi", **DISKS}}
 EKS = KUBEADM | {
@@ -36,16 +39,30 @@ EKS = KUBEADM | {
     "systemReservedCgroup": "/system",
     "kubeReservedCgroup": "/runtime",
 }
-ADDED = {"systemReserved": {"cpu": "1", "memory": "2Gi"}}
+ADDED = {"cpu": "1", "memory": "2Gi"}
+EKS_CPU = {"kubeReserved": {"cpu": "90m"}}
 
 Layout = Sequence[tuple[int, int, int]]
 """For each NUMA node, its CPUs, its GiB of memory, and how many of those are hugepages."""
-USUAL = (4, 32, 0)
+USUAL, WITH_PAGES = (4, 32, 0), (4, 32, 4)
 
 
 def reserved(*sizes: str) -> dict[str, Any]:
     entries = [{"numaNode": node, "limits": {"memory": size}} for node, size in enumerate(sizes) if size]
     return {"reservedMemory": entries}
+
+
+def terms(system: Any = None, kube: Any = None, threshold: str = "100Mi") -> dict[str, Any]:
+    """Return the three terms of the memory's sum, as the output under Static has them."""
+    return {
+        "systemReserved": {"memory": "0"} | (system or {}),
+        "kubeReserved": {"memory": "0"} | (kube or {}),
+        "evictionHard": {"memory.available": threshold},
+    }
+
+
+def container(name: str, limits: dict[str, Any]) -> dict[str, Any]:
+    return {"name": name, "resources": {"limits": limits}}
 
 
 @dataclass
@@ -56,13 +73,18 @@ class Site:
     async def __call__(
         self,
         configz: dict[str, Any] | None,
-        *,
+        *options: str,
         layout: Layout = (USUAL, USUAL),
         pods: Sequence[dict[str, Any]] = (),
         change: object = None,
         file: dict[str, Any] | None = None,
+        init: dict[str, Any] | None = None,
+        marker: bool = True,
     ) -> Result:
-        """Run the command. ``pods`` have the limits of each pod, and ``file`` is the kubelet's own."""
+        """Run the command. ``file`` is the kubelet's own.
+
+        ``pods`` have the limits of each pod, and ``init`` those of an init container that all of them have.
+        """
         host, cpus = FakeHost(self.root / "host"), {}
         for node, (count, gib, pages) in enumerate(layout):
             cpus[node] = frozenset(range(4 * node, 4 * node + count))
@@ -78,7 +100,8 @@ class Site:
         async with KubeletEmulator(self.root, machine) as kubelet:
             for number, limits in enumerate(pods):
                 await kubelet.admit(PodSpec("db", f"pod-{number}", (ContainerSpec("main"),)))
-                spec = {"nodeName": "n1", "containers": [{"name": "main", "resources": {"limits": limits}}]}
+                spec = {"nodeName": "n1", "containers": [container("main", limits)]}
+                spec["initContainers"] = [container("prepare", init)] if init else []
                 metadata = {"namespace": "db", "name": f"pod-{number}", "uid": str(number)}
                 self.api.put({"metadata": metadata, "spec": spec})
             sockets = {
@@ -88,13 +111,16 @@ class Site:
                 "configFile": str(own),
             }
             roots = {"sysfs": str(host.roots.sysfs), "procfs": str(host.roots.procfs)}
-            config.write_text(yaml_text({"kubelet": sockets, "host": roots, "http": {"address": ""}}))
+            gate = {"marker": True, "serviceAccount": "numaplace/gate"} if marker else {}
+            settings = {"kubelet": sockets, "host": roots, "http": {"address": ""}, "gate": gate}
+            config.write_text(yaml_text(settings))
             env = {"KUBECONFIG": str(self.root / "kubeconfig"), "NODE_NAME": "n1"}
             out, err = io.StringIO(), io.StringIO()
             argv = [
                 "kubelet-config",
                 "--config",
                 str(config),
+                *options,
                 *(() if change is None else ("-f", str(given))),
             ]
             code = await asyncio.to_thread(main, argv, Console(out=out, err=err, env=env))
@@ -115,41 +141,126 @@ def ask(root: Path) -> Iterator[Site]:
         yield Site(root, api)
 
 
-DEFAULTS = {
-    "kubeadm": (KUBEADM, ADDED | reserved("1074Mi", "1074Mi")),
-    "RKE2": ({"evictionHard": DISKS}, ADDED | reserved("1Gi", "1Gi")),
-    "no threshold at all": ({}, ADDED | reserved("1Gi", "1Gi")),
+EKS_TERMS = terms(kube=EKS["kubeReserved"])
+NO_CGROUPS = {"systemReservedCgroup": "", "kubeReservedCgroup": ""}
+PINNED = {
+    "kubeadm": (KUBEADM, terms(ADDED) | reserved("1074Mi", "1074Mi")),
+    "RKE2": ({"evictionHard": DISKS}, terms(ADDED, threshold="0%") | reserved("1Gi", "1Gi")),
+    "no threshold at all": ({}, terms(ADDED, threshold="0%") | reserved("1Gi", "1Gi")),
     "defaults that a drop-in did not merge": (
         {"evictionHard": DISKS, "mergeDefaultEvictionSettings": True},
-        ADDED | reserved("1Gi", "1Gi"),
+        terms(ADDED, threshold="0%") | reserved("1Gi", "1Gi"),
     ),
-    "EKS": (EKS, reserved("497Mi", "496Mi")),
+    "EKS": (EKS, EKS_TERMS | reserved("497Mi", "496Mi")),
     "a percentage": (
         EKS | {"evictionHard": {"memory.available": "5%", **DISKS}},
-        {"evictionHard": {"memory.available": "3277Mi", **DISKS}} | reserved("2085Mi", "2085Mi"),
+        terms(kube=EKS["kubeReserved"], threshold="3277Mi") | reserved("2085Mi", "2085Mi"),
     ),
     "a reservation that a flag may have set": (
         KUBEADM | {"systemReserved": {"ephemeral-storage": "1Gi"}},
-        {"kubeReserved": ADDED["systemReserved"]} | reserved("1074Mi", "1074Mi"),
+        terms(kube=ADDED) | reserved("1074Mi", "1074Mi"),
     ),
     "reserved CPUs, and decimal bytes": (
-        KUBEADM | {"reservedSystemCPUs": "0,4", "systemReserved": {"memory": "1G"}},
-        reserved("553306624", "526Mi"),
+        KUBEADM | {"reservedSystemCPUs": "0,4", "systemReserved": {"cpu": "2", "memory": "1G"}},
+        {"reservedSystemCPUs": "0,4"} | NO_CGROUPS | terms({"memory": "1G"}) | reserved("553306624", "526Mi"),
     ),
-    "a right reservedMemory": (EKS | reserved("993Mi"), {}),
-    "a stale reservedMemory": (EKS | reserved("1Gi"), reserved("497Mi", "496Mi")),
-    "a vendor's feature gate": (EKS | {"featureGates": {"OfTheVendor": True}}, reserved("497Mi", "496Mi")),
+    "fractions of a byte": (
+        {"systemReserved": {"cpu": "1", "memory": "0.2Gi"}, "evictionHard": {"memory.available": "0.2Gi"}},
+        terms({"cpu": "1", "memory": "205Mi"}, threshold="205Mi") | reserved("205Mi", "205Mi"),
+    ),
+    "fractions with a whole sum": (
+        {"systemReserved": {"cpu": "1", "memory": "0.8Gi"}, "evictionHard": {"memory.available": "0.2Gi"}},
+        terms({"cpu": "1", "memory": "0.8Gi"}, threshold="0.2Gi") | reserved("512Mi", "512Mi"),
+    ),
+    "a right reservedMemory": (EKS | reserved("993Mi"), EKS_TERMS | reserved("993Mi")),
+    "a stale reservedMemory": (EKS | reserved("1Gi"), EKS_TERMS | reserved("497Mi", "496Mi")),
+    "a vendor's feature gate": (
+        EKS | {"featureGates": {"OfTheVendor": True}},
+        EKS_TERMS | reserved("497Mi", "496Mi"),
+    ),
+}
+OPTIONS = {
+    "cpuManagerPolicy": "static",
+    "cpuManagerPolicyOptions": {"align-by-socket": "false"},
+    "featureGates": {"CPUManagerPolicyAlphaOptions": True},
+}
+STRICT = {"cpuManagerPolicy": "static", "cpuManagerPolicyOptions": {"strict-cpu-reservation": "true"}}
+UNPINNED = {
+    "kubeadm": (KUBEADM, {"systemReserved": {"cpu": "1"}}),
+    "EKS": (EKS, EKS_CPU),
+    "a fraction and a percentage": (
+        {"kubeReserved": {"cpu": "90m", "memory": "0.2Gi"}, "evictionHard": {"memory.available": "5%"}},
+        EKS_CPU,
+    ),
+    "reserved CPUs": ({"reservedSystemCPUs": "0"}, {"reservedSystemCPUs": "0"} | NO_CGROUPS),
+    "a strict reservation": (EKS | STRICT, STRICT | EKS_CPU | {"systemReserved": {"cpu": "0"}}),
+    "options": (merge_patch(EKS | OPTIONS, {"featureGates": {"MemoryQoS": True}}), EKS_CPU | OPTIONS),
 }
 
 
-@pytest.mark.parametrize(("has", "expected"), DEFAULTS.values(), ids=DEFAULTS)
-async def test_only_the_missing_settings_are_printed(ask: Site, has: Any, expected: Any) -> None:
-    result = await ask(has)
-    assert (result.code, read_yaml(result.out)) == (0, HEADER | STORIES | expected), result.err
-    checked = await ask(has, change=result.out)
-    assert (checked.code, checked.out) == (0, result.out)
-    again = await ask(has | STORIES | expected)
-    assert (again.code, again.out, "needs no change" in again.err) == (0, "", True)
+async def assert_prints(ask: Site, has: Any, *options: str, expected: Any, **more: Any) -> None:
+    """The file passes its own check. Once the node has it, both runs print it again, and need no change."""
+    result = await ask(has, *options, **more)
+    assert (result.code, read_yaml(result.out)) == (0, HEADER | expected), result.err
+    checked = await ask(has, **more | {"change": result.out})
+    assert (checked.code, checked.out, "needs no change" in checked.err) == (0, result.out, False)
+    applied = merge_patch(has, expected)
+    for again in (await ask(applied, *options, **more), await ask(applied, **more | {"change": result.out})):
+        assert (again.code, again.out, "needs no change" in again.err) == (0, result.out, True)
+
+
+@pytest.mark.parametrize(("has", "expected"), PINNED.values(), ids=PINNED)
+async def test_pinned_memory_gets_each_term_of_its_sum(ask: Site, has: Any, expected: Any) -> None:
+    await assert_prints(ask, has, PIN, expected=STORIES | expected)
+
+
+@pytest.mark.parametrize(("has", "expected"), UNPINNED.values(), ids=UNPINNED)
+async def test_without_hugepages_the_file_says_nothing_of_memory(ask: Site, has: Any, expected: Any) -> None:
+    await assert_prints(ask, has, expected=ALIGNED | expected)
+
+
+EKS_PINNED = STORIES | EKS_TERMS | reserved("497Mi", "496Mi")
+
+
+async def test_hugepages_or_the_nodes_own_policy_pin_the_memory(ask: Site) -> None:
+    await assert_prints(ask, EKS, expected=EKS_PINNED, layout=(USUAL, WITH_PAGES))
+    await assert_prints(ask, EKS | EKS_PINNED | {"topologyManagerScope": "container"}, expected=EKS_PINNED)
+
+
+async def test_the_option_overrules_both(ask: Site) -> None:
+    expected = ALIGNED | {"memoryManagerPolicy": "None"} | EKS_CPU
+    await assert_prints(ask, EKS, UNPIN, expected=expected, layout=(WITH_PAGES, WITH_PAGES))
+    await assert_prints(ask, EKS | EKS_PINNED, UNPIN, expected=expected)
+    # If Static is in the main file, it must not return when a later output replaces this one.
+    assert read_yaml((await ask(EKS | EKS_PINNED | expected)).out) == HEADER | expected
+
+
+async def test_the_option_also_applies_to_a_file(ask: Site) -> None:
+    await assert_prints(ask, EKS, PIN, expected=EKS_PINNED, change=ALIGNED)
+    result = await ask(EKS, UNPIN, change=EKS_PINNED)
+    assert (result.code, read_yaml(result.out)["memoryManagerPolicy"]) == (0, "None")
+
+
+async def test_the_output_for_a_file_can_replace_its_predecessor(ask: Site) -> None:
+    change = {"topologyManagerPolicy": "restricted", "maxPods": 5}
+    await assert_prints(ask, merge_patch(EKS, EKS_PINNED), expected=EKS_PINNED | change, change=change)
+
+
+async def test_configz_may_respell_the_applied_file(ask: Site) -> None:
+    file = STORIES | terms({"cpu": "1", "memory": "1G"}, threshold="0%") | reserved("1000000000")
+    configz = STORIES | {"systemReserved": {"cpu": "1", "memory": "1G"}} | reserved("1G")
+    result = await ask(configz | {"syncFrequency": "1m0s"}, change=file | {"syncFrequency": "1m"})
+    assert (result.code, "needs no change" in result.err) == (0, True)
+
+
+async def test_one_numa_node_gets_a_file_with_its_own_policies(ask: Site) -> None:
+    for has, expected in ((None, {}), (EKS, {}), (EKS | ALIGNED, ALIGNED | EKS_CPU)):
+        result = await ask(has, layout=[WITH_PAGES])
+        assert (result.code, read_yaml(result.out)) == (0, HEADER | expected)
+        assert "one NUMA node" in result.err
+    has = EKS | {"memoryManagerPolicy": "Static"} | reserved("993Mi")
+    unpinned = await ask(has, UNPIN, layout=[USUAL])
+    assert (unpinned.code, read_yaml(unpinned.out)) == (0, HEADER | {"memoryManagerPolicy": "None"})
 
 
 @pytest.mark.parametrize(
@@ -164,31 +275,107 @@ async def test_only_the_missing_settings_are_printed(ask: Site, has: Any, expect
     ids=["without CPUs or memory", "hugepages", "only hugepages", "more than a NUMA node", "CXL"],
 )
 async def test_each_share_fits_its_numa_node(ask: Site, layout: Layout, memory: str, expected: Any) -> None:
-    result = await ask({"kubeReserved": {"cpu": "1", "memory": memory}}, layout=layout)
-    assert (result.code, read_yaml(result.out)) == (0, HEADER | STORIES | reserved(*expected))
+    result = await ask({"kubeReserved": {"cpu": "1", "memory": memory}}, PIN, layout=layout)
+    assert (result.code, read_yaml(result.out)["reservedMemory"]) == (0, *reserved(*expected).values())
     assert ("without CPUs or memory" in result.err) == any(0 in one[:2] for one in layout)
 
 
 async def test_a_static_kubelet_keeps_its_sum_when_the_percentage_goes(ask: Site) -> None:
     has = STORIES | reserved("3435973888") | {"reservedSystemCPUs": "0"}
     result = await ask(has | {"evictionHard": {"memory.available": "5%"}})
-    assert read_yaml(result.out) == HEADER | {"evictionHard": {"memory.available": "3435973888"}}
+    assert read_yaml(result.out) == HEADER | has | NO_CGROUPS | terms(threshold="3435973888")
     unrelated = await ask(has | {"evictionHard": {"memory.available": "5%"}}, change={"maxPods": 5})
     assert (unrelated.code, "5% a size" in unrelated.err) == (0, True)
 
 
 async def test_the_steps_name_the_nodes_files(ask: Site, root: Path) -> None:
-    result = await ask(EKS, pods=[{"cpu": "2", "memory": "1Gi"}])
+    result = await ask(EKS, PIN, pods=[{"cpu": "2", "memory": "1Gi"}])
     assert "admit 1 running pod" in result.err
     assert f"rm -f {root}/cpu_manager_state {root}/memory_manager_state" in result.err
     assert f"echo 'r! {root}/memory_manager_state' >/etc/tmpfiles.d/" in result.err
     assert "--reserved-memory" in result.err
     assert "--kube-reserved" not in result.err
-    assert "tmpfiles" not in (await ask(EKS, change={"topologyManagerPolicy": "best-effort"})).err
+    assert "tmpfiles" not in (await ask(EKS)).err
 
 
-def runs_on(ask: Site, image: str) -> None:
-    info = {"kubeletVersion": "v1.34.0", "osImage": image}
+async def test_the_steps_label_first_and_confirm_last(ask: Site) -> None:
+    result = await ask(EKS, pods=[{"cpu": "2", "memory": "1Gi"}])
+    assert re.findall(r"kubectl (?:numaplace )?(\S+)", result.err) == [
+        *("label", "drain", "doctor", "kubelet-config", "uncordon")
+    ]
+    assert "kubectl label namespace db numaplace.io/inject-marker=true" in result.err
+    assert "#go-back" in result.err
+
+
+@pytest.mark.parametrize(
+    ("more", "expected"),
+    [
+        ({"pods": [{"cpu": "500m", "memory": "1Gi"}]}, "label namespace NAMESPACE"),
+        ({"pods": [{"cpu": "2", "memory": "1Gi"}], "marker": False}, "this daemon does not serve"),
+        ({"pods": [{"cpu": "2", "memory": "1Gi"}], "change": {"maxPods": 5}}, "1. Drain"),
+    ],
+    ids=["no pod needs the marker", "no daemon serves it", "no policy"],
+)
+async def test_no_namespace_is_labelled_in_vain(ask: Site, more: Any, expected: str) -> None:
+    result = await ask(EKS, **more)
+    assert (expected in result.err, "namespace db" in result.err) == (True, False)
+
+
+DATABASES = [{"cpu": "1", "memory": "8Gi"}] * 6
+
+
+async def test_pinning_is_refused_if_a_restart_would_stop_pods(ask: Site) -> None:
+    """Each NUMA node has three of the databases, and less than 8 GiB free."""
+    result = await ask(EKS, PIN, pods=DATABASES, init=DATABASES[0])
+    assert (result.code, len(re.findall(r"db/pod-\d", result.err))) == (1, 6 + 6), "and the note on CPUs"
+    assert "restart of the kubelet can stop 6 of 6" in result.err
+    assert (UNPIN in result.err, "kubectl drain" in result.err) == (True, False)
+    assert (await ask(EKS, pods=DATABASES, init=DATABASES[0])).code == 0
+    assert (await ask(EKS, PIN, pods=DATABASES, init={"cpu": "1", "memory": "128Mi"})).code == 0
+
+
+async def test_a_node_with_that_risk_gets_a_note(ask: Site) -> None:
+    for change in (None, {"maxPods": 50}):
+        result = await ask(EKS | EKS_PINNED, pods=DATABASES, init=DATABASES[0], change=change)
+        assert (result.code, "without a drain stops db/pod-0, db/pod-1" in result.err) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("pages", "expected"), [((4, 4), ["2Gi", "1Gi"]), ((0, 4), [None, "3Gi"]), ((1, 2), ["1Gi", "2Gi"])]
+)
+async def test_reserved_hugepages_are_divided(ask: Site, pages: Any, expected: Any) -> None:
+    runs_on(ask, "Ubuntu", "v1.38.0")
+    result = await ask(EKS | {"systemReserved": {"hugepages-1Gi": "3Gi"}}, layout=[(4, 32, n) for n in pages])
+    printed = read_yaml(result.out)
+    assert [one["limits"].get("hugepages-1Gi") for one in printed["reservedMemory"]] == expected
+    assert [printed[key]["hugepages-1Gi"] for key in ("systemReserved", "kubeReserved")] == ["3Gi", "0"]
+
+
+@pytest.mark.parametrize(
+    ("version", "size", "word"),
+    [
+        ("v1.38.0", "8Gi", "would start"),
+        ("v1.38.0", "9Gi", "but the node has"),
+        ("v1.38.0", "1536Mi", "whole number of pages"),
+        ("v1.37.2", "2Gi", "before kubelet 1.38"),
+        ("", "2Gi", "before kubelet 1.38"),
+    ],
+)
+async def test_a_file_that_reserves_hugepages(ask: Site, version: str, size: str, word: str) -> None:
+    runs_on(ask, "Ubuntu", version)
+    result = await ask(EKS, change={"systemReserved": {"hugepages-1Gi": size}}, layout=[WITH_PAGES] * 2)
+    assert (result.code, word in result.err) == (word != "would start", True)
+
+
+async def test_other_documents_are_skipped_and_named(ask: Site) -> None:
+    documents = [{"kind": "InitConfiguration"}, HEADER | {"maxPods": 5}, {"kind": "KubletConfiguration"}]
+    result = await ask(EKS, change="---\n".join(map(yaml_text, documents)))
+    assert (result.code, read_yaml(result.out)) == (0, HEADER | {"maxPods": 5})
+    assert "skipped: InitConfiguration, KubletConfiguration." in result.err
+
+
+def runs_on(ask: Site, image: str, version: str = "v1.34.0") -> None:
+    info = {"kubeletVersion": version, "osImage": image}
     ask.api.objects.by_path["/api/v1/nodes/n1"] = {"status": {"nodeInfo": info}}
 
 
@@ -201,33 +388,40 @@ def runs_on(ask: Site, image: str) -> None:
 )
 async def test_memory_is_not_pinned_where_a_reboot_could_stop_the_kubelet(ask: Site, image, place) -> None:
     runs_on(ask, image)
-    result = await ask(KUBEADM)
-    unpinned = {key: value for key, value in STORIES.items() if key != "memoryManagerPolicy"}
-    assert (result.code, read_yaml(result.out)) == (0, HEADER | unpinned | {"systemReserved": {"cpu": "1"}})
-    assert "align only CPUs and devices" in result.err
+    result = await ask(KUBEADM, layout=[WITH_PAGES] * 2)
+    assert (result.code, read_yaml(result.out)) == (0, HEADER | ALIGNED | {"systemReserved": {"cpu": "1"}})
+    assert "do not align hugepages" in result.err
     assert place in result.err
-    assert "tmpfiles" not in result.err
+    assert not re.search("tmpfiles|rm -f|to a new node", result.err)
 
 
 async def test_pinned_memory_on_talos_gets_a_note_instead_of_an_impossible_step(ask: Site) -> None:
     runs_on(ask, "Talos (v1.11.2)")
-    pinned = STORIES | reserved("993Mi")
-    for result in (await ask(EKS, change=pinned), await ask(EKS | pinned)):
-        assert (result.code, "Set it to None" in result.err, "tmpfiles" in result.err) == (0, True, False)
+    for result in (await ask(EKS, change=EKS_PINNED), await ask(EKS, PIN), await ask(EKS | EKS_PINNED)):
+        assert (result.code, "only for new nodes" in result.err, "tmpfiles" in result.err) == (0, True, False)
+    assert "only to a new node" in (await ask(EKS | EKS_PINNED, UNPIN)).err
     assert "Talos cannot" not in (await ask(EKS, change={"maxPods": 5})).err
 
 
-async def test_memory_is_pinned_on_another_operating_system(ask: Site) -> None:
+async def test_talos_gets_whole_mappings(ask: Site) -> None:
+    runs_on(ask, "Talos (v1.11.2)")
+    has = {"systemReserved": {"cpu": "50m", "memory": "384Mi", "pid": "100"}}
+    assert read_yaml((await ask(has)).out) == HEADER | ALIGNED | has
+
+
+async def test_an_unknown_operating_system_gets_a_note_beside_pinned_memory(ask: Site) -> None:
+    assert "operating system is not known" in (await ask(EKS, PIN)).err
+    assert "operating system" not in (await ask(EKS)).err
     runs_on(ask, "Ubuntu 24.04.1 LTS")
-    assert read_yaml((await ask(KUBEADM)).out) == HEADER | STORIES | DEFAULTS["kubeadm"][1]
+    assert "operating system" not in (await ask(EKS, PIN)).err
 
 
 async def test_each_rejected_pod_is_named_instead_of_the_steps(ask: Site) -> None:
     sizes = [("5", "1Gi"), ("1", "32Gi"), ("3", "1Gi"), ("3", "1Gi"), ("2", "1Gi")]
-    result = await ask(EKS, pods=[{"cpu": cpu, "memory": memory} for cpu, memory in sizes])
+    result = await ask(EKS, PIN, pods=[{"cpu": cpu, "memory": memory} for cpu, memory in sizes])
     assert result.code == 1
     assert [number for number in range(5) if f"db/pod-{number}:" in result.err] == [0, 1, 4]
-    assert "kubectl drain" not in result.err
+    assert ("kubectl drain" in result.err, "use NRI" in result.err) == (False, True)
 
 
 async def test_unknown_requests_are_named(ask: Site) -> None:
@@ -238,13 +432,14 @@ async def test_unknown_requests_are_named(ask: Site) -> None:
 @pytest.mark.parametrize(
     ("change", "layout", "code", "word"),
     [
-        (None, [USUAL], 0, "one NUMA node"),
         (None, [USUAL] * 9, 1, "#more-than-8-numa-nodes"),
         (None, [USUAL] * 2 + [(0, 1, 0)] * 32, 1, "#more-than-8-numa-nodes"),
         ({"memoryManagerPolicy": "Static"} | reserved("993Mi"), [USUAL] * 17, 1, "hang"),
         (STORIES | reserved("993Mi") | {"topologyManagerPolicy": "restricted"}, [(4, 8, 1)] * 8, 1, "stall"),
         (STORIES | reserved("1Gi", "1Gi") | {"systemReserved": {"memory": "1948Mi"}}, None, 1, "adds up"),
         (STORIES | reserved("993Mi") | {"reservedSystemCPUs": "0"}, None, 1, "kubeReservedCgroup"),
+        (STORIES | terms(ADDED) | reserved("1.5Gi", "612Mi"), None, 1, "write 1536Mi"),
+        (STORIES | terms({"memory": "0.2Gi"}) | reserved("319605965"), None, 1, "no whole number of bytes"),
         (STORIES | reserved("993Mi"), [(4, 2, 2), USUAL], 1, "NUMA node 0"),
         (
             {"kubelet-arg": ["memory-manager-policy=Static", "reserved-memory=0:memory=1Gi"]},
@@ -279,7 +474,7 @@ async def test_a_kubelet_that_can_stall_already_can_be_changed(ask: Site) -> Non
     result = await ask(
         has, change={"maxPods": 5}, layout=[(4, 8, 1)] * 8, pods=[{"cpu": "2", "memory": "1Gi"}]
     )
-    assert (result.code, read_yaml(result.out)) == (0, HEADER | {"maxPods": 5})
+    assert (result.code, read_yaml(result.out)["maxPods"]) == (0, 5)
 
 
 async def test_a_file_is_merged_as_a_drop_in(ask: Site) -> None:
@@ -289,16 +484,15 @@ async def test_a_file_is_merged_as_a_drop_in(ask: Site) -> None:
         "systemReservedCgroup": "/system",
     }
     result = await ask(EKS, change=change)
-    whole = {"kubeReserved": {"cpu": "90m", "memory": "1Gi"}, "kubeReservedCgroup": None}
-    assert read_yaml(result.out) == HEADER | whole
+    assert read_yaml(result.out) == HEADER | change
     assert "keeps the node's cpu" in result.err
 
 
 @pytest.mark.parametrize(
     ("removal", "printed"),
     [
-        (None, dict.fromkeys(EKS["evictionHard"])),
-        ({"memory.available": None}, {"memory.available": None, **DISKS}),
+        (None, {"memory.available": "0%", "nodefs.available": None}),
+        ({"memory.available": None}, {"memory.available": "0%"}),
     ],
 )
 async def test_a_removed_threshold_leaves_the_sum(ask: Site, removal: Any, printed: Any) -> None:
@@ -307,8 +501,8 @@ async def test_a_removed_threshold_leaves_the_sum(ask: Site, removal: Any, print
 
 
 async def test_configz_wins_over_the_kubelets_file(ask: Site) -> None:
-    result = await ask(EKS, file=HEADER)
-    assert read_yaml(result.out) == HEADER | STORIES | reserved("497Mi", "496Mi")
+    result = await ask(EKS, PIN, file=HEADER)
+    assert read_yaml(result.out) == HEADER | EKS_PINNED
 
 
 @pytest.mark.parametrize(
@@ -322,8 +516,9 @@ async def test_nothing_is_derived_from_unknown_settings(ask: Site, file: Any) ->
 
 
 async def test_a_file_has_the_default_thresholds(ask: Site) -> None:
-    result = await ask(None, file=HEADER)
-    assert read_yaml(result.out) == HEADER | STORIES | DEFAULTS["kubeadm"][1]
+    result = await ask(None, PIN, file=HEADER)
+    assert read_yaml(result.out) == HEADER | STORIES | PINNED["kubeadm"][1]
+    assert "/nodes/n1/proxy/configz" in result.err.partition("Confirm")[2]
     assert "flags" in result.err.partition("The kubelet would start")[0]
 
 

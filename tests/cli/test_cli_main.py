@@ -3,6 +3,7 @@ from __future__ import annotations
 import io
 import json
 import platform
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -122,7 +123,7 @@ def test_tables_fit_the_terminal(terminal):
 
 def test_the_command_page_documents_every_command():
     page = (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
-    assert [name for name in COMMANDS if f"## `numaplace {name}" not in page] == []
+    assert COMMANDS.keys() - set(re.findall(r"(?m)^(?:##|\|) `numaplace ([a-z-]+)", page)) == set()
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""The settings that docs/steering.md gives for the stories of KEP-6007. e2e/cluster reads them, too."""
+"""The settings of docs/steering.md, and the stories of docs/kep-6007.md. e2e/cluster reads them, too."""
 
 from __future__ import annotations
 
@@ -10,11 +10,12 @@ import yaml
 from docs.doc_commands import blocks
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/steering.md"
-_ROW = r"(?m)^\| (\d): [^|]+ \| `(\w+)` \|(?: `(\S+)`)? \| \[\S+\]\((\S+)\) \|$"
+INSTALL = PAGE.with_name("install.md")
+_ROW = r"(?m)^\| (\d): [^|]+ \| `(\w+)` \|(?: `(\S+)`)? \| `numaplace \w+ docs/(\S+)` \|"
 
 
 class Story(NamedTuple):
-    """A row of the page's table."""
+    """A row of the table of stories."""
 
     goal: str
     weights: str
@@ -27,29 +28,29 @@ class Story(NamedTuple):
 
 STORIES = {
     int(number): Story(goal, weights, PAGE.parent / scenario)
-    for number, goal, weights, scenario in re.findall(_ROW, PAGE.read_text())
+    for number, goal, weights, scenario in re.findall(_ROW, PAGE.with_name("kep-6007.md").read_text())
 }
 
 
-def section(heading: str) -> str:
+def section(heading: str, page: Path = PAGE) -> str:
     """Return the text below a heading, with its subsections."""
-    found = re.search(rf"(?ms)^(#+) {heading}\n(.*?)(?=^(?:##|\1) |\Z)", PAGE.read_text())
+    found = re.search(rf"(?ms)^(#+) {heading}\n(.*?)(?=^(?:##|\1) |\Z)", page.read_text())
     assert found, heading
     return found[2]
 
 
-def _block(language: str, containing: str) -> Any:
-    (text,) = (text for kind, text in blocks(PAGE) if kind == language and containing in text)
+def _block(language: str, containing: str, page: Path = PAGE) -> Any:
+    (text,) = (text for kind, text in blocks(page) if kind == language and containing in text)
     return yaml.safe_load(text)
 
 
-def yaml_block(containing: str) -> dict[str, Any]:
+def yaml_block(containing: str, page: Path = PAGE) -> dict[str, Any]:
     """Return the page's only YAML block with this text."""
-    return _block("yaml", containing)
+    return _block("yaml", containing, page)
 
 
-SHOWN_KUBELET = _block("text", "kind: KubeletConfiguration")
-"""The output of ``kubelet-config`` on the page's node."""
+SHOWN_KUBELET = _block("text", "kind: KubeletConfiguration") | _block("text", "reservedMemory:")
+"""The output of ``kubelet-config --pin-memory`` on the page's node."""
 
 POLICIES = {key: value for key, value in SHOWN_KUBELET.items() if key.endswith(("Policy", "Scope"))}
 

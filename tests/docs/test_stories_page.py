@@ -1,4 +1,4 @@
-"""docs/steering.md: each story's scenario has the page's settings, and needs them for its result."""
+"""docs/steering.md: each story's scenario has its documented settings, and needs them for its result."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from numaplace.cli.main import main
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document
 from numaplace.simulate.simulator.run import simulate
-from stories_page import BOOT_RULE, KUBELET, PAGE, POLICIES, STORIES, yaml_block
+from stories_page import BOOT_RULE, INSTALL, KUBELET, PAGE, POLICIES, STORIES, yaml_block
 
 VF = "intel.com/sriov_dpdk"
 NODE = {
@@ -71,9 +71,8 @@ def test_a_worked_example_gives_the_keps_scores_as_its_only_reason(number: int, 
     assert reasons == [f"reason: steered: NUMA 1 instead of NUMA 0 ({scores})"]
 
 
-def test_the_values_and_the_annotation_agree_with_the_table_and_the_kubelet() -> None:
-    assert yaml_block("weights:")["config"] == STORIES[5].values["config"]
-    profile = yaml_block("kind: PerformanceProfile")
+def test_openshifts_profile_agrees_with_the_kubelet() -> None:
+    profile = yaml_block("kind: PerformanceProfile", INSTALL)
     snippet = json.loads(profile["metadata"]["annotations"]["kubeletconfig.experimental"])
     assert snippet == {"topologyManagerScope": KUBELET["topologyManagerScope"]}
     assert profile["spec"]["numa"]["topologyPolicy"] == KUBELET["topologyManagerPolicy"]

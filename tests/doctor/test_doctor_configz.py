@@ -56,3 +56,11 @@ async def test_without_either_both_causes_are_named(running: Patient, api: FakeA
     running.kubelet_file().unlink()
     api.refuse["configz"] = 403
     (await running.examine()).one(CHECK, Level.UNKNOWN, "file-unreadable", "kubelet.yaml", "403")
+
+
+async def test_the_node_names_the_distribution(running: Patient, api: FakeApiServer) -> None:
+    info = {"kubeletVersion": "v1.32.0", "osImage": "Talos (v1.11.2)"}
+    api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": info}}
+    running.kubelet_file().unlink()
+    facts = await running.facts()
+    assert (facts.from_configz, facts.distribution.name) == (True, "Talos")

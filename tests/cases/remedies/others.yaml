@@ -49,6 +49,8 @@ doctor's tests:
     [numa hugepages-missing]
   tests/doctor/test_doctor_configz.py::test_a_file_that_a_flag_overrides_is_reported:
     [kubelet-config file-differs]
+  tests/doctor/test_doctor_pinned_memory.py::test_small_init_containers_remove_the_warning:
+    [kubelet-config restart-stops-pods]
   tests/doctor/test_doctor_plugins_daemon.py::test_something_else_at_the_address:
     [daemon address-in-use]
   tests/doctor/test_doctor_plugins_daemon.py::test_devices_that_are_not_numaplaces:

@@ -5,15 +5,10 @@ from __future__ import annotations
 import asyncio
 from argparse import Namespace
 from collections.abc import Mapping
-from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from numaplace import __version__
-from numaplace.adapters.apiserver.client import ApiClient
-from numaplace.adapters.apiserver.configz import fetch_kubelet_version
-from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV, find_credentials
-from numaplace.adapters.apiserver.listing import fetch_pods
+from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV
 from numaplace.adapters.host.cpu_topology import read_cpu_topology
 from numaplace.adapters.host.functions_by_id import places_by_resource
 from numaplace.adapters.host.memory import read_memory
@@ -26,13 +21,13 @@ from numaplace.api.steering import Steering
 from numaplace.cli.console import Console
 from numaplace.cli.node.inspection import TIMEOUT_SECONDS, read_node
 from numaplace.config.load import load_config
-from numaplace.config.schema import ClusterMode, Config
+from numaplace.config.schema import Config
 from numaplace.core.model.pod import Pod
 from numaplace.doctor.collect import probe_kubelet_config
-from numaplace.doctor.running_config import read_configz
+from numaplace.doctor.running_config import read_reported, read_specs
 from numaplace.simulate.live.facts import KubeletFacts, LiveNode
 from numaplace.simulate.live.write import scenario_of
-from numaplace.util.errors import InputError, PeerError
+from numaplace.util.errors import PeerError
 
 
 def write_scenario(arguments: Namespace, console: Console) -> int:
@@ -76,15 +71,9 @@ class _Reader:
         config, sysfs = self._config, self._sysfs
         view, _, steering = await read_node(self._arguments, config)
         kubelet, specs = self._kubelet(steering), await self._pods_api()
-        if not self._elsewhere and self._kubelet_file is None:
-            running = await read_configz(config, self._env)
-            if running.settings is not None:
-                kubelet = replace(kubelet, document=running.document, source=running.sources[0])
-                kubelet = replace(kubelet, problem="", partial=False, from_configz=True)
-            elif kubelet.problem and running.problem:
-                kubelet = replace(kubelet, problem=f"{kubelet.problem}; {running.problem}")
-        if not kubelet.version or not specs:
-            kubelet, specs = await self._server(kubelet, specs)
+        if not self._elsewhere:
+            kubelet = await self._reported(kubelet)
+            specs = specs or await read_specs(config, self._env)
         ids = {name: view.snapshot.devices(name) for name in view.snapshot.device_states}
         sockets = socket_names((config.kubelet.device_plugin_directory, config.relay.directory))
         roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
@@ -118,6 +107,24 @@ class _Reader:
             partial=found.partial,
         )
 
+    async def _reported(self, kubelet: KubeletFacts) -> KubeletFacts:
+        """Add the Node's facts, and prefer configz to a file that the user has not named."""
+        found = await read_reported(self._config, self._env, with_configz=self._kubelet_file is None)
+        running, host = found.kubelet, found.host
+        kubelet = replace(
+            kubelet,
+            version=kubelet.version or host.kubelet_version,
+            os_image=host.os_image,
+            reserved_bytes=host.reserved_bytes,
+            node_problem=found.host_problem,
+        )
+        if running.settings is not None:
+            kubelet = replace(kubelet, document=running.document, source=running.sources[0])
+            return replace(kubelet, problem="", partial=False, from_configz=True)
+        if kubelet.problem and running.problem:
+            return replace(kubelet, problem=f"{kubelet.problem}; {running.problem}")
+        return kubelet
+
     def _own_version(self) -> str:
         socket = self._config.kubelet.device_plugin_directory / KUBELET_SOCKET
         return "" if self._elsewhere else running_version(socket, procfs=self._config.host.procfs)
@@ -133,25 +140,3 @@ class _Reader:
             return ()
         finally:
             await api.close()
-
-    async def _server(
-        self, kubelet: KubeletFacts, specs: tuple[Pod, ...]
-    ) -> tuple[KubeletFacts, tuple[Pod, ...]]:
-        """Fill in the kubelet's version and the pod specs from the API server, if they are missing."""
-        name = self._env.get(NODE_NAME_ENV)
-        if self._elsewhere or not name or self._config.cluster.enabled is ClusterMode.OFF:
-            return kubelet, specs
-        try:
-            client = ApiClient(find_credentials(self._env), user_agent=f"numaplace/{__version__}")
-        except InputError:
-            return kubelet, specs
-        # The two requests need different permissions, so either may fail alone. The printed scenario then has
-        # a note that says what is missing.
-        with closing(client):
-            if not specs:
-                with suppress(PeerError):
-                    specs = await fetch_pods(client, name)
-            if not kubelet.version:
-                with suppress(PeerError):
-                    kubelet = replace(kubelet, version=(await fetch_kubelet_version(client, name)).version)
-        return kubelet, specs

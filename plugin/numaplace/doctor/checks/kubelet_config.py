@@ -17,6 +17,7 @@ from numaplace.doctor.checks.cpus import STATIC as _STATIC_CPU
 from numaplace.doctor.checks.cpus import cpus_beside_devices
 from numaplace.doctor.checks.kubelet_state import state_files
 from numaplace.doctor.checks.kubelet_strategy import kubelet_strategy
+from numaplace.doctor.checks.pinned_memory import pinned_memory
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
 from numaplace.doctor.hint_sources import hint_sources
@@ -32,6 +33,7 @@ APPLY_FILE = (
 
 def kubelet_config(facts: Facts) -> Iterator[Finding]:
     yield from _version(facts)
+    yield from pinned_memory(facts)
     settings = facts.kubelet.settings
     if settings is None:
         yield _without_settings(facts)
@@ -174,8 +176,8 @@ def _start_failures(facts: Facts, settings: KubeletSettings, machine: HostMachin
             yield Finding.warning(
                 "setting-may-be-invalid",
                 f"the kubelet may not start with this setting: {refusal.key}: {refusal.text}",
-                "this depends on the kubelet's exact version and distribution",
-                "remove the feature gate if the kubelet's log rejects it",
+                "this depends on the kubelet's exact version, distribution and flags",
+                f"{refusal.advice or 'remove the feature gate'} if the kubelet's log rejects it",
                 sets_kubelet=True,
             )
     off = [gate for gate in _NEEDED_GATES if gates.get(gate) is False]

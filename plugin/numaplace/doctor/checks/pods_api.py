@@ -37,7 +37,7 @@ def pods_api(facts: Facts) -> Iterator[Finding]:
             "see the kubelet's log: journalctl -u kubelet; numaplace retries automatically",
         )
     else:
-        detail = f"{counted(seen.pods, 'pod')} in {call.seconds * 1000:.1f} ms at {socket.path}"
+        detail = f"{counted(len(seen.specs), 'pod')} in {call.seconds * 1000:.1f} ms at {socket.path}"
         summary = "the kubelet's Pods API responds too slowly for the choice of a pod's devices"
         slow = too_slow(facts, call, summary=summary, detail=detail)
         yield slow or Finding.ok(

@@ -21,7 +21,7 @@ def slow_admissions(facts: Facts) -> Iterator[Finding]:
     if facts.policy not in MERGING_POLICIES:
         return
     node, snapshot = hint_sources(facts), kubelets_view(facts).snapshot
-    whole_pods, seconds = _scope(facts) == Scope.POD, {}
+    whole_pods, seconds = facts.scope == Scope.POD, {}
     for pod in snapshot.pods:
         units = [pod.containers] if whole_pods else [(one,) for one in pod.containers]
         seconds[f"{pod.namespace}/{pod.name}"] = sum(_seconds(node, snapshot, unit) for unit in units)
@@ -40,13 +40,6 @@ def slow_admissions(facts: Facts) -> Iterator[Finding]:
             f"({SLOW_ADMISSIONS})",
             sets_kubelet=True,
         )
-
-
-def _scope(facts: Facts) -> str | None:
-    if facts.kubelet.settings is not None:
-        return facts.kubelet.settings.scope
-    seen = facts.daemon.steering if facts.daemon else None
-    return seen.kubelet.scope if seen else None
 
 
 def _seconds(node: HintSources, snapshot: Snapshot, containers: Sequence[ContainerUse]) -> float:

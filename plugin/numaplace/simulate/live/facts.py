@@ -26,6 +26,9 @@ class KubeletFacts:
 
     ``policy`` and ``scope`` are the Topology Manager's settings as the running daemon knows them. ``version``
     is the kubelet's version. Each of these three fields is empty if its value is not known.
+
+    ``os_image`` and ``reserved_bytes``, the memory that pods cannot get, are from the Node. ``node_problem``
+    says why the Node cannot be read.
     """
 
     document: Mapping[str, Any] = field(default_factory=dict)
@@ -36,6 +39,9 @@ class KubeletFacts:
     version: str = ""
     partial: bool = False
     from_configz: bool = False
+    os_image: str = ""
+    reserved_bytes: int | None = None
+    node_problem: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

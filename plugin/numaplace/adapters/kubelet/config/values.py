@@ -50,6 +50,17 @@ def amount(value: object) -> float | None:
         return None
 
 
+def is_int64(quantity: object) -> bool:
+    """Return whether Go's ``Quantity.AsInt64`` reads a valid quantity, as it must for ``reservedMemory``.
+
+    That depends on the spelling (``ParseQuantity``): it reads 1536Mi and 1.5G, but not 1.5Gi or 1000m.
+    """
+    if not isinstance(quantity, str):
+        return amount(quantity) == int(amount(quantity) or 0)
+    digits, unit = re.findall(r"[+-]?[0-9]*\.?([0-9]*)(.*)", quantity)[0]
+    return not digits if unit.endswith("i") else parse_quantity(f"1{unit}") >= 10 ** len(digits)
+
+
 def mapping(document: Document, key: str) -> Mapping[str, Any]:
     value = document.get(key)
     return value if isinstance(value, dict) else {}
