@@ -196,7 +196,9 @@ def test_a_kubelet_starts_with_the_output(variable: str, seed: int, scratch: Pat
         assert (again.stdout, "needs no change" in again.stderr) == (said.stdout, True)
 
         # An upgrade drains the node, and generates the main file anew. The state files stay.
+        # The CPU manager forgets the drained pods within 10 seconds, or at the next admission.
         node.clear()
+        start_all(node, [Pod.of("upgrade", {})])
         kubelet.stop()
         later = reservations(random, smaller)
         main = yaml.safe_load(kubelet.config_file.read_text())

@@ -193,7 +193,10 @@ UNPINNED = {
         EKS_CPU,
     ),
     "reserved CPUs": ({"reservedSystemCPUs": "0"}, {"reservedSystemCPUs": "0"} | NO_CGROUPS),
-    "a strict reservation": (EKS | STRICT, STRICT | EKS_CPU | {"systemReserved": {"cpu": "0"}}),
+    "a strict reservation": (
+        EKS | STRICT,
+        STRICT | EKS_CPU | {"reservedSystemCPUs": "", "systemReserved": {"cpu": "0"}},
+    ),
     "options": (merge_patch(EKS | OPTIONS, {"featureGates": {"MemoryQoS": True}}), EKS_CPU | OPTIONS),
 }
 
