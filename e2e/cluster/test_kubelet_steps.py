@@ -21,7 +21,7 @@ from harness.waiters import until
 pytestmark = pytest.mark.timeout(900)
 
 Settings = Mapping[str, object]
-PAGE, EXAMPLE = "docs/kubelet.md", "topologyManagerPolicy: restricted"
+PAGE, RECIPE, EXAMPLE = "docs/kubelet.md", "docs/steering.md", "topologyManagerPolicy: restricted"
 
 DEFAULTS = {
     "topologyManagerPolicy": "none",
@@ -54,10 +54,8 @@ def worker(cluster: StoryCluster, request: pytest.FixtureRequest) -> Iterator[Wo
 
 def check(cluster: StoryCluster, worker: Worker, change: Settings | None) -> str:
     """Run the command, with the user's own settings if there are any. Return the command's messages."""
-    heading = "Steps" if change is None else "Check your own settings"
-    messages = Commands(
-        cluster.shell, PAGE, heading, {"worker-1": worker.name, EXAMPLE: json.dumps(change)}
-    ).run()
+    place = (RECIPE, "Check the sizes of your pods") if change is None else (PAGE, "Check your own settings")
+    messages = Commands(cluster.shell, *place, {"worker-1": worker.name, EXAMPLE: json.dumps(change)}).run()
     assert "admit 2 running pods" in messages, "the test's pod and the daemon's"
     return messages
 

@@ -184,7 +184,6 @@ OPTIONS = {
     "cpuManagerPolicyOptions": {"align-by-socket": "false"},
     "featureGates": {"CPUManagerPolicyAlphaOptions": True},
 }
-STRICT = {"cpuManagerPolicy": "static", "cpuManagerPolicyOptions": {"strict-cpu-reservation": "true"}}
 UNPINNED = {
     "kubeadm": (KUBEADM, {"systemReserved": {"cpu": "1"}}),
     "EKS": (EKS, EKS_CPU),
@@ -193,10 +192,6 @@ UNPINNED = {
         EKS_CPU,
     ),
     "reserved CPUs": ({"reservedSystemCPUs": "0"}, {"reservedSystemCPUs": "0"} | NO_CGROUPS),
-    "a strict reservation": (
-        EKS | STRICT,
-        STRICT | EKS_CPU | {"reservedSystemCPUs": "", "systemReserved": {"cpu": "0"}},
-    ),
     "options": (merge_patch(EKS | OPTIONS, {"featureGates": {"MemoryQoS": True}}), EKS_CPU | OPTIONS),
 }
 

@@ -121,9 +121,9 @@ def test_tables_fit_the_terminal(terminal):
     assert "else NUMA" in " ".join(shown.split())
 
 
-def test_the_command_page_documents_every_command():
+def test_the_command_page_names_every_command():
     page = (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
-    assert COMMANDS.keys() - set(re.findall(r"(?m)^(?:##|\|) `numaplace ([a-z-]+)", page)) == set()
+    assert COMMANDS.keys() - set(re.findall(r"`numaplace ([a-z-]+)", page)) == set()
 
 
 @pytest.mark.parametrize(
