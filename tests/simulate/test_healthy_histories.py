@@ -1,6 +1,6 @@
 """``doctor`` seldom warns of the balance of a node on which every pod was spread.
 
-``pytest -s`` prints each mix's rate; docs/internals/commands.md states the rates of NUMAPLACE_TEST_SEEDS=10.
+``pytest -s`` prints each mix's rate. With NUMAPLACE_TEST_SEEDS=10, each is under 1 % of 1,000 states.
 """
 
 from __future__ import annotations
