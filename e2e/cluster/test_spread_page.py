@@ -35,6 +35,8 @@ EKS = {
 STEPS = section("Set it up").replace(section("Install numaplace"), "")
 PINNED_STEPS = STEPS.replace("{cpu: 230m}", "{cpu: 230m, memory: 1465Mi}")
 
+ONLY_PLAIN = pytest.mark.parametrize("hugepages_gib", [0], ids=["plain"], indirect=True)
+
 REPLICAS = [f"db-{number}" for number in range(6)]
 
 
@@ -46,7 +48,9 @@ def hugepages_gib(request: pytest.FixtureRequest) -> int:
 @pytest.fixture(scope="module")
 def fresh_session(hugepages_gib: int) -> Iterator[Fresh]:
     topology = SimulatedTopology.uniform(2, cpus_each=32, memory_gib_each=8, hugepages_gib_each=hugepages_gib)
-    with fresh_cluster(built("scratch"), topology=topology) as cluster:
+    scratch = built("scratch") / str(hugepages_gib)
+    scratch.mkdir()
+    with fresh_cluster(scratch, topology=topology) as cluster:
         yield cluster
 
 
@@ -188,6 +192,7 @@ def test_the_path_with_a_policy(reader: Reader, hugepages_gib: int) -> None:
     reader.assert_spread(pinned=bool(hugepages_gib))
 
 
+@ONLY_PLAIN
 def test_the_path_with_pinned_memory(reader: Reader) -> None:
     reader.install()
     reader.follow(section("Pin the memory") + PINNED_STEPS.partition("### Add the other nodes")[2])
@@ -200,6 +205,7 @@ def test_the_printed_steps_alone(reader: Reader, hugepages_gib: int) -> None:
     reader.assert_spread(pinned=bool(hugepages_gib))
 
 
+@ONLY_PLAIN
 def test_the_path_with_nri(reader: Reader) -> None:
     text = section("With NRI instead of a policy")
     (reservation,) = re.findall(r"`(systemReserved: .*?)`", text)

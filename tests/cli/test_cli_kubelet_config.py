@@ -422,6 +422,12 @@ async def test_each_rejected_pod_is_named_instead_of_the_steps(ask: Site) -> Non
     assert ("kubectl drain" in result.err, "use NRI" in result.err) == (False, True)
 
 
+async def test_a_pods_fraction_of_a_byte_is_named_under_pinned_memory(ask: Site) -> None:
+    pods = [{"cpu": "1", "memory": size} for size in ("1.5Gi", "1.2Gi", "1.2G")]
+    assert "Use Mi for db/pod-1." in (await ask(EKS, PIN, pods=pods)).err
+    assert "Use Mi" not in (await ask(EKS, pods=pods)).err
+
+
 async def test_unknown_requests_are_named(ask: Site) -> None:
     ask.api.refuse["list"] = 403
     assert "requests are not known" in (await ask(EKS, pods=[{"cpu": "5", "memory": "1Gi"}])).err
