@@ -41,7 +41,7 @@ async def read_reported(config: Config, env: Mapping[str, str], *, with_configz:
         return Reported(host_problem="the API server is not used")
     found = Reported(host_problem="no response")
     try:
-        async with _connected(env) as (client, credentials):
+        async with _connected(env) as (client, credentials), asyncio.timeout(CONFIGZ_SECONDS):
             try:
                 found = Reported(host=await fetch_host(client, name))
             except PeerError as error:
@@ -80,5 +80,4 @@ def _node_name(config: Config, env: Mapping[str, str]) -> str:
 async def _connected(env: Mapping[str, str]) -> AsyncIterator[tuple[ApiClient, Credentials]]:
     credentials = find_credentials(env)
     with closing(ApiClient(credentials, user_agent=f"numaplace/{__version__}")) as client:
-        async with asyncio.timeout(CONFIGZ_SECONDS):
-            yield client, credentials
+        yield client, credentials
