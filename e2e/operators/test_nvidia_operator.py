@@ -59,7 +59,7 @@ def test_the_policy_redirects_one_node(site: Site, controller: Controller) -> No
 
 def test_the_plugin_is_told_where_to_register(site: Site, controller: Controller) -> None:
     text = (REPOSITORY / "docs/older-clusters.md").read_text()
-    shown = re.search(r"change the ClusterPolicy:\n\n```yaml\n(.*?)```", text, re.DOTALL)
+    shown = re.search(r"change\sthe\sClusterPolicy:\n\n```yaml\n(.*?)```", text, re.DOTALL)
     assert shown is not None
     with site.running(controller):
         assert "KUBELET_SOCKET" not in plugin(site)
