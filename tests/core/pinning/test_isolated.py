@@ -11,10 +11,11 @@ from numaplace.core.model.names import MARKER, Strategy
 from numaplace.core.model.pod import ContainerKind
 from numaplace.core.pinning.allocator import HostLimits, allocator_for
 from numaplace.core.pinning.ledger import EMPTY
-from numaplace.core.pinning.lifecycle import assign, assign_cpus
+from numaplace.core.pinning.lifecycle import assign, assign_cpus, reserve
 from numaplace.core.pinning.near import free_cpus
 from numaplace.core.pinning.resize import resize
 from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.topology_manager.options import PolicyName
 
 BASE = allocator()
 ISOLATED = frozenset({4, 5, 6, 7, 12, 13, 14, 15})
@@ -77,6 +78,26 @@ def test_a_gpu_job_takes_remote_cpus_before_isolated_ones():
     assert cpus == {1, 2, 3, 8, 9}
 
 
+@pytest.mark.parametrize("policy", [PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE])
+@pytest.mark.parametrize("scope", Scope)
+@pytest.mark.parametrize("init", [0, 1])
+@pytest.mark.parametrize(("cpu", "isolated"), [(4, 0), (6, 2), (8, 4)])
+def test_a_strict_policy_takes_the_fewest_isolated_cpus_that_avoid_a_rejection(
+    cpu, isolated, init, scope, policy
+):
+    """``pack`` and the lowest id would both take NUMA node 0."""
+    machine, job = node(policy=policy, scope=scope), app("a", cpu, {GPU: 1}, init=init)
+    planned = reserve(machine, EMPTY, job, job.in_order[0].name, devices=gpus(), held={}, at_seconds=0)
+    cpus = planned.ledger.of("a", "main").cpus
+    assert (planned.refusal, len(cpus), len(cpus & ISOLATED)) == ("", cpu, isolated)
+    assert cpus <= set(range(8, 16))
+
+
+def test_a_pod_that_cannot_be_rejected_gets_no_isolated_cpus_for_its_alignment():
+    _, [cpus] = started(node(policy=PolicyName.SINGLE_NUMA_NODE), app("a", 6))
+    assert (len(cpus), cpus & ISOLATED) == (6, set())
+
+
 def test_the_devices_do_not_follow_cpus_that_the_pod_will_not_get():
     assert free_cpus(node(), EMPTY, app("a", 4, {GPU: 1})) == {0: 3, 1: 4}
     assert free_cpus(node(), EMPTY, app("a", 4, PAGES | {GPU: 1})) == {0: 7, 1: 8}
@@ -102,3 +123,8 @@ def test_so_does_a_database_whose_plan_has_timed_out():
 def test_a_partly_isolated_core_is_no_first_choice(more, expected):
     machine = node(frozenset({3, 5, 6, 7}), cpu_options={"full-pcpus-only": "true"})
     assert started(machine, app("a", 2, more))[1] == [expected]
+
+
+def test_the_cores_of_an_init_container_count_for_full_pcpus_only():
+    machine = node(frozenset(), cpu_options={"full-pcpus-only": "true"})
+    assert started(machine, app("a", 14, init=2))[1] == [set(range(2, 16))]

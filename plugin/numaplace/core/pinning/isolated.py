@@ -2,6 +2,9 @@
 
 The kernel balances no load among those CPUs. So four busy threads in a cpuset of four isolated CPUs all run
 on one of them, unless the program pins each thread, as DPDK does.
+
+Other containers get isolated CPUs only if the others are too few: on the whole node, or on each aligned place
+if a strict ``placement.policy`` would otherwise reject the pod.
 """
 
 from __future__ import annotations
@@ -9,7 +12,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from numaplace.core.managers.cpu.state import CpuState
-from numaplace.core.managers.cpu.static import exclusive_cpus, pod_exclusive_cpus
+from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import HUGEPAGES_PREFIX, MARKER, is_extended_resource
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.pinning.allocator import Allocator
@@ -46,20 +49,16 @@ def fewest_isolated(allocator: Allocator, free_bits: int, wanted: int, *, mask: 
 
 
 def offered_state(
-    allocator: Allocator,
-    state: CpuState,
-    pod: Pod,
-    container: Container | None = None,
-    *,
-    has_device: bool = False,
-    mask: int = 0,
+    allocator: Allocator, state: CpuState, pod: Pod, *, wanted: int, mask: int = 0, within: int = 0
 ) -> CpuState:
-    """Return the state without the isolated CPUs that the container, or else the pod, should not get."""
-    if not (allocator.isolated_bits and needs_balancing(pod, container, has_device=has_device)):
-        return state
-    wanted = exclusive_cpus(pod, container) if container else pod_exclusive_cpus(pod)
+    """Return the state with only the CPUs of ``fewest_isolated``.
+
+    If the NUMA nodes ``within`` have enough CPUs, no others are offered.
+    """
     free = allocator.cpu.available_bits(state) | state.reusable(pod.uid)
-    withheld = free & ~fewest_isolated(allocator, free, wanted, mask=mask)
+    local = free & allocator.cpu.topology.bits_in_numa(nodes_of(within))
+    pool = local if within and allocator.usable_of(local).bit_count() >= wanted else free
+    withheld = free & ~fewest_isolated(allocator, pool, wanted, mask=mask)
     return replace(
         state, default_bits=state.default_bits & ~withheld, reuse_bits=state.reuse_bits & ~withheld
     )
