@@ -94,13 +94,20 @@ def test_a_strict_policy_takes_the_fewest_isolated_cpus_that_avoid_a_rejection(
 
 
 def test_a_pod_that_cannot_be_rejected_gets_no_isolated_cpus_for_its_alignment():
-    _, [cpus] = started(node(policy=PolicyName.SINGLE_NUMA_NODE), app("a", 6))
+    machine = node(policy=PolicyName.SINGLE_NUMA_NODE)
+    cpus = assign(machine, EMPTY, app("a", 6), "main", devices={}, held={})[0].of("a", "main").cpus
     assert (len(cpus), cpus & ISOLATED) == (6, set())
 
 
 def test_the_devices_do_not_follow_cpus_that_the_pod_will_not_get():
     assert free_cpus(node(), EMPTY, app("a", 4, {GPU: 1})) == {0: 3, 1: 4}
     assert free_cpus(node(), EMPTY, app("a", 4, PAGES | {GPU: 1})) == {0: 7, 1: 8}
+
+
+def test_a_poller_stands_for_its_pod_beside_an_equal_sidecar():
+    sidecar = replace(container("proxy", cpu=2), kind=ContainerKind.SIDECAR)
+    poller = replace(app("a", 2, PAGES | {GPU: 1}), init_containers=(sidecar,))
+    assert free_cpus(node(), EMPTY, poller) == {0: 7, 1: 8}
 
 
 def test_isolated_cpus_fill_up_a_request_for_which_the_others_are_too_few():

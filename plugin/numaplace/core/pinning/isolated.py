@@ -22,11 +22,12 @@ def needs_balancing(pod: Pod, container: Container | None = None, *, has_device:
     """Return false for a container with one CPU, or with hugepages and a device.
 
     The pod's largest container stands for the whole pod, and for the init containers, whose CPUs it reuses.
-    ``has_device`` covers devices that are not in the container's limits, such as claimed ones.
+    An app container beats an equal sidecar. ``has_device`` covers devices that are not in the container's
+    limits, such as claimed ones.
     """
     if container is None or container.kind is ContainerKind.INIT:
         lasting = [one for one in pod.in_order if one.kind is not ContainerKind.INIT and one.whole_cpus]
-        container = max(lasting or pod.in_order, key=lambda one: one.whole_cpus)
+        container = max(lasting or pod.in_order, key=lambda one: (one.whole_cpus, one in pod.containers))
     names = [name for name, amount in container.limits.items() if amount and name != MARKER]
     has_pages = any(name.startswith(HUGEPAGES_PREFIX) for name in names)
     polls = has_pages and (has_device or any(map(is_extended_resource, names)))
