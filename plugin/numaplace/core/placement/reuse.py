@@ -14,8 +14,9 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 
+from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.model.mask import union_of
-from numaplace.core.model.names import ResourceName
+from numaplace.core.model.names import CPU, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind
 from numaplace.core.placement.call import DeviceRequest, NodeFacts
 from numaplace.core.placement.team import with_team
@@ -40,6 +41,9 @@ def with_reusing_containers(request: DeviceRequest, node: NodeFacts) -> DeviceRe
     )
     team = with_team(as_reusing, node).requester
     larger = Counter(request.requester.pending) | Counter(team.pending)
+    if request.free_cpus and (pod := request.requester.pod):
+        # NRI will take the CPUs of those containers from beside these devices.
+        larger |= Counter({CPU: sum(exclusive_cpus(pod, container) for container in reusing)})
     if (most := max(container.limits[request.resource] for container in reusing)) > request.size:
         # A later container adds more devices to these, so their NUMA nodes need room for all of them.
         larger[request.resource] = most
