@@ -175,7 +175,7 @@ def test_a_pod_gets_its_devices_together_or_else_the_fewest_numa_nodes(seeds, me
     assert min(seen[True], seen[False]) >= len(seeds) / 2
 
 
-def last_container(steps, *, memory="prefer", gpus=(), **placement):
+def last_container(steps, *, memory="prefer", gpus=(), has_distances=True, **placement):
     """Play the steps under pack on two sockets, each with two NUMA nodes of 32 CPUs and 128 GiB."""
     node = {
         "numaNodes": [{"id": n, "cpus": f"{32 * n}-{32 * n + 31}", "memory": "128Gi"} for n in range(4)],
@@ -183,6 +183,8 @@ def last_container(steps, *, memory="prefer", gpus=(), **placement):
         "cpuTopology": {"sockets": {0: "0-63", 1: "64-127"}},
         "devices": [{"resource": GPU, "numa": n, "ids": [f"{n}.{k}"]} for k, n in enumerate(gpus)],
     }
+    if not has_distances:
+        del node["distances"]
     nri = {"mode": "exclusive", "reservedCPUs": "0", "memory": memory}
     steps = [one if "create" in one else creation(f"p{number}", one) for number, one in enumerate(steps)]
     placement = {"goal": "pack", "scope": "pod", "nri": nri} | placement
@@ -237,6 +239,22 @@ def test_other_gpus_stay_together(used, wanted, expected):
 def test_the_free_cpus_of_the_gpus_socket_come_before_fewer_numa_nodes():
     steps = [{"cpu": 29, "memory": 1}, {"cpu": 32, "memory": 1}, {"cpu": 8, "memory": 1, GPU: 1}]
     assert last_container(steps, gpus=[1])["cpus"] == "30-31,64-69"
+
+
+@pytest.mark.parametrize("has_distances", [True, False])
+@pytest.mark.parametrize("scope", ["container", "pod"])
+def test_two_gpus_take_the_empty_socket(has_distances, scope):
+    """The database fills NUMA node 1. NUMA nodes 0 and 2 have enough CPUs too, and lower ids."""
+    steps = [{"cpu": 32, "memory": 1}, {"cpu": 8, "memory": 1, GPU: 2}]
+    last = last_container(steps, gpus=range(4), has_distances=has_distances, scope=scope)
+    assert (last["cpus"], last["devices"][GPU]["numa"]) == ("64-67,96-99", [2, 3])
+
+
+@pytest.mark.parametrize("nri", [{"mode": "off"}, {"mode": "exclusive", "reservedCPUs": "0"}], ids=str)
+def test_sockets_break_the_ties_of_equal_distances(nri):
+    steps = [{"cpu": 40, "memory": 1, GPU: 2}]
+    last = last_container(steps, gpus=[1, 2, 3], has_distances=False, nri=nri)
+    assert last["devices"][GPU]["numa"] == [2, 3]
 
 
 def test_a_gpu_goes_to_the_socket_that_has_its_bound_memory():

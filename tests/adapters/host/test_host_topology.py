@@ -16,7 +16,17 @@ def test_sparse_nodes_with_cpus_and_distances(root: Path) -> None:
         nodes=(0, 2, 8),
         cpus={0: frozenset({0, 1, 2, 8}), 2: frozenset({3}), 8: frozenset()},
         distances={0: {0: 10, 2: 16, 8: 32}, 2: {0: 16, 2: 10, 8: 32}, 8: {0: 32, 2: 32, 8: 10}},
+        sockets={0: 0, 2: 2},
     )
+
+
+def test_a_node_has_the_socket_of_its_first_online_cpu(root: Path) -> None:
+    host = FakeHost(root)
+    host.numa_node(0, cpus="0-1")
+    host.numa_node(1, cpus="2-3")
+    host.tree.path("sys/devices/system/cpu/cpu2/topology/physical_package_id").unlink()
+    host.tree.file("sys/devices/system/cpu/cpu3/topology/physical_package_id", "0")
+    assert read_topology(host.roots.sysfs).sockets == {0: 0, 1: 0}
 
 
 def test_distances_stay_beside_a_node_that_the_kubelet_cannot_name(root: Path) -> None:

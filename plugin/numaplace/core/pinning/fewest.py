@@ -12,12 +12,11 @@ devices has no seat, and takes the fewest NUMA nodes.
 Each of these criteria then breaks the ties of those above it:
 
 1. No far seat.
-2. The most CPUs on the seat and on its sockets, and then the hugepages and bound memory on the seat.
-3. The fewest NUMA nodes, and then the fewest sockets.
-4. Unbound memory, which Linux takes from other NUMA nodes if necessary: the fewest NUMA nodes and sockets
+2. The fewest NUMA nodes, and then the fewest sockets.
+3. Unbound memory, which Linux takes from other NUMA nodes if necessary: the fewest NUMA nodes and sockets
    together with those others, and then the most local bytes.
-5. The least distance, and then the fewest NUMA nodes whose CPUs later pods with devices will need.
-6. The strategy's score, and then the lowest ids.
+4. The least distance, and then the fewest NUMA nodes whose CPUs later pods with devices will need.
+5. The strategy's score, and then the lowest ids.
 
 A machine has at most 1,023 sets (``allocator.MAX_PINNED_NUMA_NODES``), and 252 seats of one size.
 """
@@ -32,7 +31,7 @@ from numaplace.core.model.mask import mask_of, narrowest, union_of, width
 from numaplace.core.model.names import MEMORY, ResourceName
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.offers import Offer, Unbound, hold
-from numaplace.core.pinning.seats import rank_seats, sets_around, with_cpus
+from numaplace.core.pinning.seats import near_seats, sets_around, with_cpus
 from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.topology_manager.compare import Criteria, Rule, best_of, compare
 from numaplace.core.topology_manager.hint import Hint
@@ -95,8 +94,9 @@ def fewest(
     extent = cache(partial(_extent, allocator))
     near: list[int] = []
     if narrowest_seats:
-        near, ranks = rank_seats(allocator, around, offers=offers, cpus=cpus)
-        keep_least(ranks.__getitem__, Rule.CLOSEST)
+        near = near_seats(allocator, around, offers)
+        near_sets = {mask for seat in near for mask in around[seat]}
+        keep_least(lambda mask: (mask not in near_sets,), Rule.CLOSEST)
         keep_least(lambda mask: (width(mask),), Rule.NARROWEST)
     keep_least(extent, Rule.CLOSEST)
     if unbound is not None:

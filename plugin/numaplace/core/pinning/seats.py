@@ -1,14 +1,14 @@
-"""Finds and ranks the seats of a request that has no aligned place (``fewest``).
+"""Finds the seats of a request that has no aligned place (``fewest``).
 
 A *seat* is a set of NUMA nodes for the leading devices (``near``). It is as narrow as possible, except for
 devices without any local CPU (``with_cpus``). A seat is *far* if it lacks the hugepages or bound memory on
-its own sockets, and needs more sockets than another seat.
+its own sockets, and needs more sockets than another seat. Among the other seats, ``core.placement`` chooses
+by the NICs and the free CPUs nearby (``leading``), and the plan then follows the chosen devices.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 from itertools import accumulate, groupby
 from operator import or_
 
@@ -39,27 +39,14 @@ def with_cpus(allocator: Allocator, seats: list[int], *, leaders: list[Offer], c
     return narrowest(0, cpus.mask & union_of(one.nodes for one in leaders), has_all) or seats
 
 
-def rank_seats(
-    allocator: Allocator,
-    around: Mapping[int, Sequence[int]],
-    *,
-    offers: Mapping[ResourceName, Offer],
-    cpus: LocalCpus,
-) -> tuple[list[int], dict[int, tuple[int, ...]]]:
-    """Return the seats that are not far, and the rank of each set by the first two criteria of ``fewest``."""
-
-    def lacks_memory(mask: int) -> bool:
-        return not all(offer.hint(mask) for name, offer in offers.items() if is_memory(name))
-
+def near_seats(
+    allocator: Allocator, around: Mapping[int, Sequence[int]], offers: Mapping[ResourceName, Offer]
+) -> list[int]:
+    """Return the seats that are not far. ``around`` has each seat's result of ``sets_around``."""
+    memory = [offer for name, offer in offers.items() if is_memory(name)]
     sockets = {seat: min(map(allocator.count_sockets, sets)) for seat, sets in around.items() if sets}
-    least, near, ranks = min(sockets.values()), [], dict[int, tuple[int, ...]]()
-    for seat, count in sockets.items():
-        beside = allocator.on_sockets_of(seat)
-        if not (is_far := count > least and lacks_memory(beside)):
-            near.append(seat)
-        rank = is_far, -cpus.within(seat) - cpus.within(beside), lacks_memory(seat)
-        ranks |= {mask: min(rank, ranks.get(mask, rank)) for mask in around[seat]}
-    return near, ranks
+    least = min(sockets.values())
+    return [seat for seat in sockets if sockets[seat] == least or hold(memory, allocator.on_sockets_of(seat))]
 
 
 def sets_around(
@@ -70,8 +57,8 @@ def sets_around(
     For example, a VF on NUMA node 1 needs 8 CPUs. Its socket has 2 free CPUs on NUMA node 0, and 4 on NUMA
     node 3. The sets then have those three NUMA nodes, and one of the other socket for the remaining CPUs.
     """
-    remoteness = partial(allocator.remoteness, seat)
-    rings = groupby(sorted(allocator.topology.nodes, key=remoteness), key=remoteness)
+    gaps = {node: allocator.topology.least_gap(seat, 1 << node) for node in allocator.topology.nodes}
+    rings = groupby(sorted(gaps, key=gaps.__getitem__), key=gaps.__getitem__)
     areas = list(accumulate((mask_of(ring) for _, ring in rings), or_))
     reach = {name: next(filter(offer.hint, areas), 0) for name, offer in offers.items()}
     nearer = (area for area in areas if area < reach.get(CPU, 0))

@@ -149,7 +149,7 @@ def _growth_orders(
         order = [start]
         start_nodes = (*nodes_of(required_nodes), start)
         remoteness = {
-            node: sum(topology.distance(other, node) for other in start_nodes)
+            node: sum(topology.gap(other, node) for other in start_nodes)
             for node in other_nodes
             if node != start
         }
@@ -158,6 +158,6 @@ def _growth_orders(
             del remoteness[nearest]
             order.append(nearest)
             for node in remoteness:
-                remoteness[node] += topology.distance(nearest, node)
+                remoteness[node] += topology.gap(nearest, node)
         orders.append(order)
     return orders

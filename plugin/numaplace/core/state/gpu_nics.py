@@ -27,7 +27,6 @@ from dataclasses import dataclass
 from functools import cache
 
 from numaplace.core.model.located import Kinds, LocatedResources, Port, kind_of, kinds_of
-from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.pci import GPUDIRECT, DeviceKind, Level, level_between
 from numaplace.core.model.podresources import ContainerUse, PodUse, ids_by_resource
@@ -57,18 +56,13 @@ class GpuNics:
     """
 
 
-def numa_distance(topology: NumaTopology, one: int, other: int) -> int:
-    """Return the least distance between two masks of NUMA nodes; 0 if one is empty."""
-    return min((topology.distance(a, b) for a in nodes_of(one) for b in nodes_of(other)), default=0)
-
-
 def remoteness(topology: NumaTopology, level: Level, gpu_mask: int, nic_mask: int) -> tuple[Level, int]:
     """Rank a NIC by its distance from a GPU. The NICs of the lowest rank are *near*.
 
     ``level`` is the PCI distance between the two. All NICs within reach of GPUDirect RDMA rank alike. NICs on
-    other NUMA nodes rank by the NUMA distance.
+    other NUMA nodes rank by ``NumaTopology.gap``.
     """
-    return max(level, GPUDIRECT), numa_distance(topology, gpu_mask, nic_mask) if level is Level.SYS else 0
+    return max(level, GPUDIRECT), topology.least_gap(gpu_mask, nic_mask) if level is Level.SYS else 0
 
 
 def teams_of(pod: PodUse, kinds: Kinds) -> list[Team]:

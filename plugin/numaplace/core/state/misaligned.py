@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from functools import partial
 from itertools import combinations
 from math import comb
 
@@ -20,7 +19,7 @@ from numaplace.core.model.mask import mask_of, nodes_of, union_of, width
 from numaplace.core.model.names import Amounts, ResourceName, is_memory
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.podresources import ContainerUse, PodUse
-from numaplace.core.state.gpu_nics import Team, numa_distance, teams_of
+from numaplace.core.state.gpu_nics import Team, teams_of
 from numaplace.core.state.snapshot import Snapshot
 
 MAX_COMBINATIONS = 256
@@ -88,7 +87,7 @@ def _nics_follow(snapshot: Snapshot, team: Team, container: ContainerUse, *, kin
     """
     held = (one for member in team for one in snapshot.held(member))
     gpus = {mask for name, mask, _ in held if mask and kind_of(name, kinds) is DeviceKind.GPU}
-    distance = partial(numa_distance, snapshot.topology)
+    distance = snapshot.topology.least_gap
     for name, mask, _ in set(snapshot.held(container)):
         if mask and kind_of(name, kinds) is DeviceKind.NIC:
             others = {device.mask for device in snapshot.devices(name).values()} - {0}
