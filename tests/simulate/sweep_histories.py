@@ -1,20 +1,21 @@
 """Seeded histories of pods on the layouts of real servers, for ``test_hardware_sweep.py``.
 
 The PCI trees are in the notation of ``servers.py``. Memory, hugepages, the number of VFs and the NUMA
-distances are made up, and CPUs are cores without their siblings.
+distances are made up.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import product
 from random import Random
 
 from servers import functions, node_section
+from sweep_settings import GPU, MODES, NRI_MEMORY, Cpus, Settings
 
-GPU, PAGES = "m.example/gpu", "hugepages-1Gi"
+PAGES = "hugepages-1Gi"
 GIB, PAGES_GIB = 120, 16
 """Of each NUMA node."""
 ORDINARY_GIB = GIB * 19 // 20 - PAGES_GIB
@@ -26,6 +27,8 @@ class Server:
     numa_nodes: tuple[str, ...]
     cpus: int
     per_socket: int = 1
+    turns: int = 1
+    """Its histories for each seed and mode."""
 
     @cached_property
     def functions(self):
@@ -47,32 +50,34 @@ SERVERS = {
     "rccl-ts1": Server(("N", "(G)", "(G),(G)", "(G)", "(G)", "(G),(G)", "N", "(G)"), 16, per_socket=4),
     # github.com/Azure/azhpc-images, topology/ncv4-topo.xml. Made up: the sockets.
     "nc-a100-v4": Server(("G N", "G", "G", "G"), 24, per_socket=2),
+    # Made up: the same GPUs without a NIC, so that only the CPUs and the memory place them.
+    "gpus-only": Server(("G",) * 4, 24, per_socket=2, turns=3),
     # github.com/cisco-system-traffic-generator/trex-core/issues/1077. Made up: the cards' NUMA nodes.
     "xeon-snc": Server(("Nn", "", "", "Nn"), 20, per_socket=2),
 }
-NRI_MEMORY = {"nri": False, "nri-prefer": "prefer", "nri-bound": True}
-MODES = ("none", "best-effort", *NRI_MEMORY)
-"""A Topology Manager policy without static managers, or ``nri.mode: exclusive`` with a ``nri.memory``."""
-GOALS = (None, "pack", "spread")
 PODS = 16
 
 
 @dataclass(frozen=True)
 class Pod:
-    """The amounts of its app container, and of its init container if it has one. Memory is in GiB."""
+    """The amounts of its app container, init container and sidecar. Memory is in GiB."""
 
     name: str
     wants: Counter
-    init: Counter
+    init: Counter = field(default_factory=Counter)
+    sidecar: Counter = field(default_factory=Counter)
+    strategy: str | None = None
 
 
 class History:
     """Pods arrive and leave on one node, which stays nearly full. Each pod fits by its amounts."""
 
-    def __init__(self, server, mode, goal, seed):
-        self.name = f"{server}/{mode}/{goal}/{seed}"
-        self.server, self.mode, self.goal = SERVERS[server], mode, goal
+    def __init__(self, server, mode, seed, settings=None):
+        self.name = f"{server}/{mode}/{seed}"
+        self.server, self.mode = SERVERS[server], mode
         self._rng = rng = Random(self.name)
+        self.settings = settings or Settings.drawn(Random(f"{self.name}/settings"), nri=mode in NRI_MEMORY)
+        self.cpus = Cpus(self.server, self.settings)
         # The simulated kubelet allocates resources in the order of their names.
         domain, ports = f"{rng.choice('az')}.example", self.server.named("N")
         rails = rng.choice((1, len(ports) if self.server.named("G") else 2))
@@ -83,45 +88,53 @@ class History:
         self.resource_of |= dict.fromkeys(self.server.named("S"), self.storage)
         self._vfs = rng.choice((8, 8, 4, 2))
         self.devices = Counter({name: 1 if name[0] == "G" else self._vfs for name in self.resource_of})
-        self._distributes = rng.random() < 0.3
         self.steps = list(self._steps())
 
     def _steps(self):
         """Yield each pod that arrives, and the name of each pod that leaves."""
         rng, running, nodes = self._rng, {}, len(self.server.numa_nodes)
         room = Counter(self.resource_of[name] for name in self.devices.elements())
-        room.update({"cpu": nodes * self.server.cpus - 1, "memory": nodes * ORDINARY_GIB})
-        room[PAGES] = nodes * PAGES_GIB
+        room["cpu"], whole = (self.cpus.ordinary + self.cpus.unbalanced).total(), self.settings.whole
+        room["memory"], room[PAGES] = nodes * ORDINARY_GIB, nodes * PAGES_GIB
         for number in range(PODS):
-            while not (wants := self._request()) <= room:
-                pass
+            has_sidecar = self.settings.sidecars and rng.random() < 0.4
+            sidecar = Counter({"cpu": whole(rng.choice((1, 2))), "memory": 1} if has_sidecar else {})
+            while True:
+                wants = self._request()
+                wants["cpu"] = whole(wants["cpu"])
+                if wants + sidecar <= room:
+                    break
             init = Counter()
             if self.mode in NRI_MEMORY and rng.random() < 0.25:
                 gpus = min(wants[GPU], rng.randint(0, 1))
-                init = +Counter({"cpu": rng.choice((1, 1, 2)), "memory": 1, GPU: gpus})
-            while not sum(running.values(), wants) <= room or (len(running) > 1 and rng.random() < 0.15):
+                init = +Counter({"cpu": whole(rng.choice((1, 1, 2))), "memory": 1, GPU: gpus})
+            total = wants + sidecar
+            while not sum(running.values(), total) <= room or (len(running) > 1 and rng.random() < 0.15):
                 name = rng.choice(list(running))
                 del running[name]
                 yield name
-            running[f"p{number}"] = wants
-            yield Pod(f"p{number}", wants, init)
+            running[f"p{number}"] = total
+            strategies = (
+                (None, "most-allocated", "least-allocated") if self.settings.pod_overrides else [None]
+            )
+            yield Pod(f"p{number}", wants, init, sidecar, rng.choice(strategies))
 
     def _request(self):
         """Return the amounts of a database, a network function or a GPU job."""
         rng, server, nets = self._rng, self.server, self._nets
         gpus, kind = len(server.named("G")), rng.random()
-        cpus = rng.choice((2, 4, 4, 8, server.cpus // 2, server.cpus + 4))
+        cpus = rng.choice((2, 4, 4, 8, server.cpus // 2, server.cpus, server.cpus + 4))
         memory, pages = rng.choice((1, 4, 4, 30, 60, 110)), rng.choice((0, 0, 2, 6, 10))
         if kind < 0.2 and self.mode in NRI_MEMORY:
             return +Counter({"cpu": cpus, "memory": memory, PAGES: pages})
-        if kind < 0.4 or not gpus:
+        if nets and (kind < 0.4 or not gpus):
             vfs, first = rng.choice((1, 1, 2)), rng.randrange(0, max(len(nets) - 1, 1), 2)
             wants = {rng.choice(nets): vfs}
             if vfs == 2 and len(nets) > 1:
                 wants = dict.fromkeys(nets[first : first + 2], 1)
             return Counter(wants | {"cpu": cpus, "memory": rng.choice((1, 4, memory)), PAGES: pages or 4})
         size = rng.choice([n for n in (1, 1, 1, 1, 2, 2, 2, 4, 4, 8) if n <= gpus])
-        vfs = rng.choice((size, size, size, 1, 0))
+        vfs = rng.choice((size, size, size, 1, 0)) if nets else 0
         rails = min(vfs, max(1, vfs * len(nets) // gpus))
         first = rng.randrange(0, len(nets) - rails + 1, rails or 1)
         share = (len(server.numa_nodes) * server.cpus - 1) // gpus
@@ -138,34 +151,38 @@ class History:
         )
         for numa_node in node["numaNodes"]:
             numa_node.update({"memory": f"{GIB}Gi", PAGES: f"{PAGES_GIB}Gi"})
-        size, sockets = server.cpus * server.per_socket, len(server.numa_nodes) // server.per_socket
-        node["cpuTopology"] = {"sockets": {n: f"{n * size}-{(n + 1) * size - 1}" for n in range(sockets)}}
-        placement = {
-            "enforcement": "preferred",
-            **({"goal": self.goal} if self.goal else {"strategy": "none"}),
-        }
-        if self.mode in NRI_MEMORY:
-            options = {"distribute-cpus-across-numa": self._distributes}
-            nri = {"reservedCPUs": "0", "memory": NRI_MEMORY[self.mode], "policyOptions": options}
-            placement |= {"enforcement": "nri", "nri": nri}
+        count, size = len(server.numa_nodes), server.cpus
+
+        def groups(each):
+            return {n: f"{n * each}-{(n + 1) * each - 1}" for n in range(count * size // each)}
+
+        node["cpuTopology"] = {"sockets": groups(size * server.per_socket), "uncoreCaches": groups(size // 2)}
+        if self.settings.threads > 1:
+            node["cpuTopology"]["cores"] = list(groups(self.settings.threads).values())
+        if self.settings.equal_distances:
+            node["distances"] = [[10 if a == b else 20 for b in range(count)] for a in range(count)]
         return {
             "node": node,
             "kubelet": {"topologyManagerPolicy": "none" if self.mode in NRI_MEMORY else self.mode},
-            "placement": placement,
+            "placement": self.settings.placement(self.mode, self.cpus.reserved),
             "steps": [_creation(one) if isinstance(one, Pod) else {"delete": one} for one in self.steps],
         }
 
 
 def _creation(pod):
-    def containers(name, amounts):
+    def containers(name, amounts, **more):
         sizes = {key: f"{n}Gi" if key in ("memory", PAGES) else n for key, n in amounts.items()}
-        return [{"name": name, **sizes}] if amounts else []
+        return [{"name": name, **sizes, **more}] if amounts else []
 
-    lists = {"initContainers": containers("init", pod.init), "containers": containers("main", pod.wants)}
-    return {"create": {"name": pod.name, **lists}}
+    first = containers("init", pod.init) + containers("sidecar", pod.sidecar, restartPolicy="Always")
+    lists = {"initContainers": first, "containers": containers("main", pod.wants)}
+    annotations = {"numaplace.io/strategy": pod.strategy} if pod.strategy else {}
+    return {"create": {"name": pod.name, "annotations": annotations, **lists}}
 
 
 def histories(seed):
-    """Return a history for each server and mode. Three seeds in a row give each of them all goals."""
-    both = enumerate(product(SERVERS, MODES), start=seed)
-    return [History(server, mode, GOALS[turn % len(GOALS)], seed) for turn, (server, mode) in both]
+    return [
+        History(name, mode, seed * server.turns + turn)
+        for (name, server), mode in product(SERVERS.items(), MODES)
+        for turn in range(server.turns)
+    ]

@@ -9,15 +9,20 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import cache, cached_property
-from itertools import combinations, product
+from itertools import accumulate, chain, combinations, product
 
-from sweep_histories import GPU, NRI_MEMORY, ORDINARY_GIB, PAGES, PAGES_GIB, Pod
+from sweep_histories import ORDINARY_GIB, PAGES, PAGES_GIB, Pod
+from sweep_settings import GPU, NRI_MEMORY
 
 FAULTS = {
+    "rejected": "The pod is rejected, although NUMA nodes that its policy allows have room for it",
+    "no-cpus": "The container lacks its exclusive CPUs, although the node has enough",
     "width": "The leaders could be on fewer NUMA nodes",
     "nic-far": "Other VFs have more reach, ports or nearness for these GPUs",
     "gpu-choice": "Other GPUs, on equally few NUMA nodes, have better VFs",
     "shared-port": "An equally good port of the VF's NUMA node has fewer VFs of other containers",
+    "sockets": "Equally good leaders, with their CPUs and memory, fit on fewer sockets",
+    "isolated": "A program that does not pin its threads could have fewer isolated CPUs",
     "cpu-starved": "More leaders could have half their share of the CPUs on their NUMA node",
     "cpu-far": "More CPUs could be on the leaders' NUMA nodes or sockets",
     "cpu-choice": "Equally good leaders have nearer free CPUs, and room for the memory",
@@ -36,40 +41,59 @@ ports count there (ports). It gives each GPU its nearest NICs (near), and spread
 
 @dataclass
 class Share:
-    """Devices by name, and CPUs and GiB by NUMA node."""
+    """Devices by name, and CPUs and GiB by NUMA node. ``isolated`` counts a part of ``cpu``."""
 
     devices: Counter = field(default_factory=Counter)
     cpu: Counter = field(default_factory=Counter)
+    isolated: Counter = field(default_factory=Counter)
     memory: dict = field(default_factory=lambda: {"memory": Counter(), PAGES: Counter()})
 
 
-def share_of(server, container):
+def share_of(history, containers):
     """The JSON does not divide memory among its NUMA nodes, so all of it counts on each of them.
 
     The judge thus underestimates the free memory, and blames only for room that was certainly there.
     """
-    share = Share(Counter(id_.split(".")[0] for one in container["devices"].values() for id_ in one["ids"]))
-    for part in filter(None, container["cpus"].split(",")):
-        first, _, last = part.partition("-")
-        share.cpu.update(cpu // server.cpus for cpu in range(int(first), int(last or first) + 1))
-    for block in container["memory"]:
-        share.memory[block["type"]].update(dict.fromkeys(block["numa"], block["size"] >> 30))
+    share, size = Share(), history.server.cpus
+    for container in containers:
+        share.devices.update(id_.split(".")[0] for one in container["devices"].values() for id_ in one["ids"])
+        for part in filter(None, container["cpus"].split(",")):
+            first, _, last = part.partition("-")
+            cpus = range(int(first), int(last or first) + 1)
+            share.cpu.update(cpu // size for cpu in cpus)
+            share.isolated.update(cpu // size for cpu in history.cpus.isolated.intersection(cpus))
+        for block in container["memory"]:
+            share.memory[block["type"]].update(dict.fromkeys(block["numa"], block["size"] >> 30))
     return share
 
 
-def faults_of(history, containers):
-    """Yield each fault with its pod. ``containers`` has the JSON of each pod's app container."""
+def faults_of(history, pods):
+    """Yield each fault with its pod. ``pods`` has the JSON of each pod's creation."""
     running = {}
     for step in history.steps:
         if not isinstance(step, Pod):
-            del running[step]
+            running.pop(step, None)
             continue
-        container = containers[step.name]
-        got = share_of(history.server, container)
-        aligned = container["affinity"] if history.mode == "best-effort" else None
-        for fault in _Case(history, step.wants, got, list(running.values()), aligned).faults():
-            yield fault, f"{history.name} {step}: {got}"
-        running[step.name] = got
+        faults, shares = judged(history, step, pods[step.name], [*chain(*running.values())])
+        for fault in faults:
+            yield fault, f"{history.name} ({history.settings}) {step}: {shares}"
+        running[step.name] = shares
+
+
+def judged(history, pod, created, others):
+    """Return a pod's faults, and its shares.
+
+    Under the scope ``pod``, it is judged as a whole. Otherwise, its sidecar counts like another pod.
+    """
+    if not created["admitted"]:
+        return ["rejected"] * _Case(history, pod.wants + pod.sidecar, Share(), others).fits(pod), []
+    *sidecars, main = (one for one in created["containers"] if one["name"] != "init")
+    aligned = main["affinity"] if history.mode == "best-effort" or history.settings.is_strict else None
+    if history.settings.scope == "pod":
+        wants, shares = pod.wants + pod.sidecar, [share_of(history, [*sidecars, main])]
+    else:
+        wants, shares = pod.wants, [share_of(history, [one]) for one in (*sidecars, main)]
+    return list(_Case(history, wants, shares[-1], others + shares[:-1], aligned).faults(pod)), shares
 
 
 @cache
@@ -97,19 +121,21 @@ def _best_scores(area, each, most, depth=0):
 
 
 class _Case:
-    def __init__(self, history, wants, got, others, aligned):
+    def __init__(self, history, wants, got, others, aligned=None):
+        self.settings = history.settings
         self.history, self.server, self.wants, self.got = history, history.server, wants, got
         self.nodes = range(len(self.server.numa_nodes))
         self.load = sum((one.devices for one in others), Counter())
-        self.free_cpus = Counter({node: self.server.cpus - (node == 0) for node in self.nodes})
-        self.free_cpus -= sum((one.cpu for one in others), Counter())
+        self.ordinary = history.cpus.ordinary - sum((one.cpu - one.isolated for one in others), Counter())
+        isolated = history.cpus.unbalanced - sum((one.isolated for one in others), Counter())
+        self.free_cpus = self.ordinary + isolated
         self.free_gib = {
             type_: Counter(dict.fromkeys(self.nodes, size))
             - sum((one.memory[type_] for one in others), Counter())
             for type_, size in (("memory", ORDINARY_GIB), (PAGES, PAGES_GIB))
             if wants[type_] and NRI_MEMORY.get(history.mode)
         }
-        if history.mode == "nri-prefer":
+        if history.mode == "nri-prefer" and got.cpu:
             # Linux takes unbound memory from beside the CPUs while there is room, wherever else it counts.
             for type_ in filter(lambda one: self.has_room(got.cpu, [one]), self.free_gib):
                 got.memory[type_] = Counter(dict.fromkeys(got.cpu, wants[type_]))
@@ -182,13 +208,44 @@ class _Case:
         width = min(len(self.numa(some)) for some in choices)
         return [some for some in choices if len(self.numa(some)) == width]
 
-    def faults(self):
+    def has_devices(self, nodes, stock):
+        within = Counter({name: n for name, n in stock.items() if self.node(name) in nodes})
+        return all(self.of(name, within).total() >= self.wants[name] for name in self.offers)
+
+    def aligned_places(self, pod):
+        """Return the sets with room that a strict policy certainly allows.
+
+        Under ``restricted``, each resource of each container must need all of their NUMA nodes.
+        """
+        sizes = {"cpu": self.server.cpus, "memory": ORDINARY_GIB, PAGES: PAGES_GIB}
+        widths = {-(-self.wants[one] // sizes[one]) for one in ("cpu", *self.free_gib)}
+        for name in self.offers:
+            counts = sorted(self.numa(self.of(name, self.history.devices).elements()).values(), reverse=True)
+            widths.add(1 + sum(total < self.wants[name] for total in accumulate(counts)))
+        is_wide = self.settings.policy == "restricted" and not (pod.init or pod.sidecar)
+        if len(widths) > 1 or (widths != {1} and not is_wide):
+            return []
+        free = self.history.devices - self.load
+        sets = combinations(self.nodes, *widths)
+        return [one for one in sets if self.has_room(one, self.wants) and self.has_devices(one, free)]
+
+    def fits(self, pod):
+        return not self.settings.is_strict or bool(self.aligned_places(pod))
+
+    def faults(self, pod):
         """Yield the devices' first fault. If they have none, judge the CPUs and the memory."""
+        is_nri = self.history.mode in NRI_MEMORY
+        if is_nri:
+            if self.got.cpu.total() != self.wants["cpu"]:
+                yield "no-cpus"
+                return
+            assert self.got.cpu <= self.free_cpus
+            yield from self.avoid_isolated_cpus(pod)
         if len(self.leaders) > len(self.numa(self.narrowest[0])):
             yield "width"
             return
         rivals = self.narrowest
-        if self.gpus:
+        if self.gpus and self.settings.closeness == "auto":
             mine = [self.score(self.gpus, self.vfs(network)) for network in self.networks]
             scores = {gpus: [self.best_score(gpus, network) for network in self.networks] for gpus in rivals}
             # Nothing says which network matters more, so a rival must be as good for both.
@@ -199,17 +256,53 @@ class _Case:
             if any(scores[gpus] != mine for gpus in rivals):
                 yield "gpu-choice"
                 return
-        if self.has_idler_port():
+        if self.settings.closeness == "auto" and self.has_idler_port(pod):
             yield "shared-port"
-        if self.history.mode in NRI_MEMORY:
-            assert self.got.cpu.total() == self.wants["cpu"]
-            assert self.got.cpu <= self.free_cpus
-            yield from self.beside_devices(list(map(self.numa, rivals))) if self.leaders else self.alone()
+        places = list(map(self.numa, rivals))
+        if self.leaders and self.settings.is_strict:
+            places = self.aligned_places(pod)
+        if self.leaders and self.has_fewer_sockets(places):
+            yield "sockets"
+        if is_nri and not self.leaders:
+            yield from self.alone()
+        elif is_nri and not self.settings.is_strict and self.settings.closeness == "auto":
+            yield from self.beside_devices(places)
 
-    def has_idler_port(self):
+    def avoid_isolated_cpus(self, pod):
+        """If the program does not pin its threads, only the CPUs outside ``isolcpus`` count as free.
+
+        A strict policy matters more, and so does the number of CPUs.
+        """
+        if pod.wants["cpu"] == 1 or (self.wants[PAGES] and self.offers):
+            return
+        places = self.aligned_places(pod) if self.settings.is_strict and self.offers else [self.nodes]
+        # Under the scope ``pod``, a sidecar with one CPU may take an isolated one.
+        harmless = self.settings.scope == "pod" and pod.sidecar["cpu"] == 1
+        most = max((sum(self.ordinary[node] for node in one) for one in places), default=0)
+        if self.got.isolated.total() > max(self.wants["cpu"] - most, harmless):
+            yield "isolated"
+        self.free_cpus = self.ordinary + self.got.isolated
+
+    def has_fewer_sockets(self, places):
+        """Without NRI, only ``preferClosestNUMANodes`` promises that.
+
+        With ``closeness: off``, the CPUs do not follow the GPUs, so the sockets of the VFs count too.
+        """
+        is_nri, settings = self.history.mode in NRI_MEMORY, self.settings
+        is_closest = bool(settings.goal) if settings.prefer_closest is None else settings.prefer_closest
+        has_no_leader = is_nri and self.gpus and settings.closeness == "off"
+        vfs = self.numa(self.got.devices.keys() - self.gpus) if has_no_leader else ()
+        used = self.on_sockets({*self.leaders, *self.got.cpu, *vfs})
+        return (is_nri or is_closest) and any(
+            len(nodes) < len(used) and (not is_nri or self.has_room(nodes, self.wants))
+            for nodes in (self.on_sockets({*one, *vfs}) for one in places)
+        )
+
+    def has_idler_port(self, pod):
         """Without GPUs, only ``spread`` promises that, for one VF that takes no port from a GPU."""
         vfs, storage = map(self.vfs, self.networks)
-        is_spread = self.history.goal == "spread" and not self.server.named("G") and vfs.total() == 1
+        is_spread = pod.strategy == "least-allocated" if pod.strategy else self.settings.goal == "spread"
+        is_spread &= not self.server.named("G") and vfs.total() == 1
         for out in vfs if self.gpus or is_spread else ():
             fixed, pool = self.offers[self.history.resource_of[out]]
             for into in pool - vfs if vfs[out] > fixed[out] else ():
@@ -259,11 +352,16 @@ class _Case:
             yield "split"
 
     def alone(self):
-        """Under ``prefer``, ordinary memory may spill where that saves the CPUs a NUMA node."""
+        """Under ``prefer``, ordinary memory may spill where that saves the CPUs a NUMA node.
+
+        ``align-by-socket`` declares the NUMA nodes of a socket equally good.
+        """
+        by_socket = "align-by-socket" in self.settings.cpu_options
         types = ["cpu", PAGES, *["memory"] * (NRI_MEMORY[self.history.mode] is True)]
         used = set(self.got.cpu).union(*(self.got.memory[one] for one in types[1:]))
         for nodes in (some for size in range(len(used)) for some in combinations(self.nodes, size + 1)):
-            is_closer = len(nodes) < len(used) or len(self.on_sockets(nodes)) < len(self.on_sockets(used))
+            is_narrower = len(nodes) < len(used) and not by_socket
+            is_closer = is_narrower or len(self.on_sockets(nodes)) < len(self.on_sockets(used))
             if is_closer and self.has_room(nodes, types):
                 yield "split"
                 return
