@@ -18,7 +18,7 @@ from signal import SIGKILL, SIGTERM
 
 import pytest
 from cluster.builds import built
-from cluster.large_node import is_connected
+from cluster.large_node import ALL, is_connected
 from cluster.runtime import DEBIANS_VERSION
 from cluster.static_twin import Expected, StaticTwins, Workload, static_twins
 from harness.pods import Container, unique
@@ -213,9 +213,24 @@ def delay_seconds(twins: StaticTwins) -> float:
     return done_at[twins.ours.name] - done_at[twins.twin.name]
 
 
+def harm(twins: StaticTwins) -> list[str]:
+    """Describe the containers with wrong CPUs. A shared one may lack less than half until the next event."""
+    node, sizes = twins.ours, {name: round(one.pod.most_cpus) for name, one in twins.pods.items()}
+    has = {pod: node.large.cpus(id_) for pod, id_ in node.running().items()}
+    alone = [cpu for pod, cpus in has.items() if sizes.get(pod) for cpu in cpus]
+    pool = ALL.difference(alone)
+
+    def is_right(pod: str, cpus: frozenset[int]) -> bool:
+        if sizes.get(pod):
+            return len(cpus) == sizes[pod] and all(alone.count(cpu) == 1 for cpu in cpus)
+        return cpus <= pool and 2 * len(cpus) > len(pool)
+
+    return [f"{pod} has CPUs {sorted(cpus)}" for pod, cpus in has.items() if not is_right(pod, cpus)]
+
+
 @pytest.mark.timeout(300 + 20 * LIVES)
 def test_ordinary_pods_need_few_connections_and_are_not_delayed(twins: StaticTwins) -> None:
-    """After each step, the node stays quiet until all CPUs are right. So no later pod saves a connection."""
+    """After each step, the node stays quiet until no harm is left. So no later pod saves a connection."""
     chance = random.Random(SEED)
     lives, delays, steps, causes = Lives(twins, chance), [], Counter[str](), Counter[str]()
     twins.check()
@@ -224,11 +239,15 @@ def test_ordinary_pods_need_few_connections_and_are_not_delayed(twins: StaticTwi
         step, before = chance.choice(lives.steps), len(second_connections(twins))
         if step():
             delays.append(delay_seconds(twins))
-            twins.check()
+            twins.wait_for_pods()
+            until(lambda: not harm(twins), "an end of all harm", limit_seconds=90, detail=lambda: harm(twins))
             steps[step.__name__] += 1
             causes[step.__name__] += len(second_connections(twins)) - before
             print(f"{lives.created} pods, {step.__name__}: {delays[-1]:.1f} s, {dict(+causes)}", flush=True)
     blocked = second_connections(twins)[earlier:]
+    # The next container's creation carries the remaining updates. The CPUs are then as on the twin.
+    twins.create(Expected(workload(0)))
+    twins.check()
     print(f"{lives.created} pods in these steps: {dict(steps)}")
     print(
         f"{len(blocked)} second connections, after {dict(+causes)}; longest {max(blocked, default=0):.2f} s"
