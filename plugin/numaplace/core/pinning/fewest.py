@@ -73,8 +73,8 @@ def fewest(
     leaders = [offers[name] for name in leading]
     narrowest_seats = narrowest(0, union_of(one.nodes for one in leaders), partial(hold, leaders))
     if narrowest_seats:
-        seats = with_cpus(allocator, narrowest_seats, leaders=leaders, cpus=cpus)
-        around = {seat: sets_around(allocator, seat | home, offers, cpus) for seat in seats}
+        seats = with_cpus(allocator.topology, narrowest_seats, leaders=leaders, cpus=cpus)
+        around = {seat: sets_around(allocator.topology, seat | home, offers, cpus) for seat in seats}
     else:
         nodes = union_of(offer.nodes for offer in offers.values())
         around = {0: narrowest(home, nodes, partial(hold, offers.values()))}
@@ -94,7 +94,7 @@ def fewest(
     extent = cache(partial(_extent, allocator))
     near: list[int] = []
     if narrowest_seats:
-        near = near_seats(allocator, around, offers)
+        near = near_seats(allocator.topology, around, offers)
         near_sets = {mask for seat in near for mask in around[seat]}
         keep_least(lambda mask: (mask not in near_sets,), Rule.CLOSEST)
         keep_least(lambda mask: (width(mask),), Rule.NARROWEST)
@@ -140,7 +140,7 @@ def widened(allocator: Allocator, mask: int, holds: Callable[[int], object], *, 
 
 
 def _extent(allocator: Allocator, mask: int) -> tuple[int, int]:
-    return width(mask), allocator.count_sockets(mask)
+    return width(mask), allocator.topology.count_sockets(mask)
 
 
 def _score(offers: Mapping[ResourceName, Offer], mask: int, options: PolicyOptions) -> int:

@@ -14,50 +14,49 @@ from operator import or_
 
 from numaplace.core.model.mask import mask_of, narrowest, union_of
 from numaplace.core.model.names import CPU, ResourceName, is_memory
-from numaplace.core.pinning.allocator import Allocator
+from numaplace.core.model.topology import NumaTopology
 from numaplace.core.pinning.offers import Offer, hold
 from numaplace.core.placement.leading import LocalCpus
 
 
-def with_cpus(allocator: Allocator, seats: list[int], *, leaders: list[Offer], cpus: LocalCpus) -> list[int]:
+def with_cpus(
+    topology: NumaTopology, seats: list[int], *, leaders: list[Offer], cpus: LocalCpus
+) -> list[int]:
     """Return the seats, or wider ones if these have no CPU, and too few on their sockets.
 
     For example, NUMA node 0 has both GPUs and no free CPU, and 16 of the 48 CPUs would be on the other
     socket. NUMA nodes 2 and 3 of that socket have a GPU each, and all 48 CPUs.
     """
-    if any(cpus.within(one) or cpus.within(allocator.on_sockets_of(one)) == cpus.requested for one in seats):
+    if any(cpus.within(one) or cpus.within(topology.on_sockets_of(one)) == cpus.requested for one in seats):
         return seats
-    sockets = min(allocator.count_sockets(seat) for seat in seats)
+    sockets = min(topology.count_sockets(seat) for seat in seats)
 
     def has_all(mask: int) -> bool:
-        return (
-            hold(leaders, mask)
-            and cpus.within(mask) == cpus.requested
-            and allocator.count_sockets(mask) <= sockets
-        )
+        has_cpus = cpus.within(mask) == cpus.requested
+        return has_cpus and hold(leaders, mask) and topology.count_sockets(mask) <= sockets
 
     return narrowest(0, cpus.mask & union_of(one.nodes for one in leaders), has_all) or seats
 
 
 def near_seats(
-    allocator: Allocator, around: Mapping[int, Sequence[int]], offers: Mapping[ResourceName, Offer]
+    topology: NumaTopology, around: Mapping[int, Sequence[int]], offers: Mapping[ResourceName, Offer]
 ) -> list[int]:
     """Return the seats that are not far. ``around`` has each seat's result of ``sets_around``."""
     memory = [offer for name, offer in offers.items() if is_memory(name)]
-    sockets = {seat: min(map(allocator.count_sockets, sets)) for seat, sets in around.items() if sets}
+    sockets = {seat: min(map(topology.count_sockets, sets)) for seat, sets in around.items() if sets}
     least = min(sockets.values())
-    return [seat for seat in sockets if sockets[seat] == least or hold(memory, allocator.on_sockets_of(seat))]
+    return [seat for seat in sockets if sockets[seat] == least or hold(memory, topology.on_sockets_of(seat))]
 
 
 def sets_around(
-    allocator: Allocator, seat: int, offers: Mapping[ResourceName, Offer], cpus: LocalCpus
+    topology: NumaTopology, seat: int, offers: Mapping[ResourceName, Offer], cpus: LocalCpus
 ) -> list[int]:
     """Return the narrowest sets that include the seat, and have each resource as near to it as possible.
 
     For example, a VF on NUMA node 1 needs 8 CPUs. Its socket has 2 free CPUs on NUMA node 0, and 4 on NUMA
     node 3. The sets then have those three NUMA nodes, and one of the other socket for the remaining CPUs.
     """
-    gaps = {node: allocator.topology.least_gap(seat, 1 << node) for node in allocator.topology.nodes}
+    gaps = {node: topology.least_gap(seat, 1 << node) for node in topology.nodes}
     rings = groupby(sorted(gaps, key=gaps.__getitem__), key=gaps.__getitem__)
     areas = list(accumulate((mask_of(ring) for _, ring in rings), or_))
     reach = {name: next(filter(offer.hint, areas), 0) for name, offer in offers.items()}
