@@ -9,14 +9,16 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+import yaml
 from cluster.builds import built
-from cluster.drop_in import printed_commands, start_with_drop_in
+from cluster.drop_in import printed_commands
 from cluster.gated import PODS, Worker
 from cluster.manual import Commands
 from cluster.story_cluster import StoryCluster, story_cluster
 from docs.stories_page import KUBELET
 from harness.pods import Container, Pod, unique
 from harness.waiters import until
+from numaplace.adapters.kubelet.config.values import merge_patch
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -61,17 +63,24 @@ def check(cluster: StoryCluster, worker: Worker, change: Settings | None) -> str
 
 
 def apply(cluster: StoryCluster, worker: Worker, messages: str) -> None:
-    """Take the steps, with the printed commands and settings. The boot rule is left out."""
+    """Take the steps, with the printed commands and settings. The boot rule is left out.
+
+    Here the command reads the kubelet's main file instead of configz, so the settings go into that file.
+    """
     commands = (one for one in printed_commands(messages) if "tmpfiles" not in one)
     drain, removal, doctor, confirmation, uncordon = commands
     with cluster.daemon_set():
         cluster.shell(drain)
     worker.kubelet.kill()
     cluster.shell(removal)
-    start_with_drop_in(worker.kubelet, cluster.shell.folder / "90-numa.conf")
+    main = yaml.safe_load(Path(worker.kubelet.paths["configFile"]).read_text())
+    printed = yaml.safe_load((cluster.shell.folder / "90-numa.conf").read_text())
+    merged = merge_patch(main, printed)
+    worker.kubelet.restart_with({key: merged.get(key) for key in printed})
     cluster.wait_until_steering(worker)
     cluster.shell(doctor)
-    assert "needs no change" in cluster.shell(confirmation).err
+    running = json.loads(cluster.shell(confirmation).out)["kubeletconfig"]
+    assert all(running[key] == printed[key] for key in printed if key.endswith(("Policy", "Scope")))
     cluster.shell(uncordon)
 
 

@@ -80,6 +80,7 @@ class Site:
         file: dict[str, Any] | None = None,
         init: dict[str, Any] | None = None,
         marker: bool = True,
+        static_cpus: bool = False,
     ) -> Result:
         """Run the command. ``file`` is the kubelet's own.
 
@@ -96,7 +97,7 @@ class Site:
         if file is not None:
             own.write_text(yaml_text(file))
         given.write_text(change if isinstance(change, str) else yaml_text(change))
-        machine = EmulatedNode(NumaTopology(tuple(cpus), cpus), static_cpus=False, static_memory=False)
+        machine = EmulatedNode(NumaTopology(tuple(cpus), cpus), static_cpus=static_cpus, static_memory=False)
         async with KubeletEmulator(self.root, machine) as kubelet:
             for number, limits in enumerate(pods):
                 await kubelet.admit(PodSpec("db", f"pod-{number}", (ContainerSpec("main"),)))
@@ -113,7 +114,7 @@ class Site:
             roots = {"sysfs": str(host.roots.sysfs), "procfs": str(host.roots.procfs)}
             gate = {"marker": True, "serviceAccount": "numaplace/gate"} if marker else {}
             settings = {"kubelet": sockets, "host": roots, "http": {"address": ""}, "gate": gate}
-            config.write_text(yaml_text(settings))
+            config.write_text(yaml_text(settings | {"strategy": "least-allocated"}))
             env = {"KUBECONFIG": str(self.root / "kubeconfig"), "NODE_NAME": "n1"}
             out, err = io.StringIO(), io.StringIO()
             argv = [
@@ -332,6 +333,13 @@ async def test_pinning_is_refused_if_a_restart_would_stop_pods(ask: Site) -> Non
     assert (await ask(EKS, PIN, pods=DATABASES, init={"cpu": "1", "memory": "128Mi"})).code == 0
 
 
+async def test_the_pods_are_judged_where_the_goal_puts_them(ask: Site) -> None:
+    """The kubelet alone would fill NUMA node 0. Spread, each database has room for its init container."""
+    pods = [{"cpu": "1", "memory": "12Gi"}] * 2
+    for marker, code in ((False, 1), (True, 0)):
+        assert (await ask(EKS, PIN, pods=pods, init=pods[0], marker=marker)).code == code
+
+
 async def test_a_node_with_that_risk_gets_a_note(ask: Site) -> None:
     for change in (None, {"maxPods": 50}):
         result = await ask(EKS | EKS_PINNED, pods=DATABASES, init=DATABASES[0], change=change)
@@ -517,6 +525,12 @@ async def test_configz_wins_over_the_kubelets_file(ask: Site) -> None:
 async def test_nothing_is_derived_from_unknown_settings(ask: Site, file: Any) -> None:
     result = await ask(None, file=file)
     assert (result.code, result.out, "settings are not known" in result.err) == (1, "", True)
+
+
+async def test_nothing_is_derived_from_a_file_that_a_drop_in_overrides(ask: Site) -> None:
+    """The output would replace that drop-in file, and lack its settings."""
+    result = await ask(None, file=HEADER, change={"maxPods": 5}, static_cpus=True)
+    assert (result.code, result.out, "has exclusive CPUs" in result.err) == (1, "", True)
 
 
 async def test_a_file_has_the_default_thresholds(ask: Site) -> None:

@@ -90,10 +90,14 @@ def scenario_of(node: LiveNode) -> NodeScenario:
     return NodeScenario(_document(node, hardware, kubelet, placement, running[0]), notes)
 
 
-def scenario_under(node: LiveNode, settings: Mapping[str, Any]) -> Scenario:
-    """Return the node with this KubeletConfiguration and without numaplace. Raises ``ScenarioError``."""
+def scenario_under(node: LiveNode, settings: Mapping[str, Any], *, with_goal: bool = False) -> Scenario:
+    """Return the node with this KubeletConfiguration. Raises ``ScenarioError``.
+
+    Only ``with_goal`` does numaplace act on it.
+    """
     kubelet: Section = simulated_settings(settings), ()
-    return _parsed(_document(node, node_section(node), kubelet, ({}, ()), running_section(node)[0]))
+    placement = placement_section(node.config, pins=False) if with_goal else ({}, ())
+    return _parsed(_document(node, node_section(node), kubelet, placement, running_section(node)[0]))
 
 
 def _document(
