@@ -80,6 +80,9 @@ make_image() {
 scratch=$(mktemp -d /tmp/np-image.XXXXXX)
 trap 'rm -rf --one-file-system "$scratch"' EXIT
 mkdir -p "$cache"
+# Two lanes that run at once would write the same archive.
+exec 9>"$cache/image.lock"
+flock 9
 
 base=$cache/base-$suite-$({ echo "$packages"; sed -n '/^make_base/,/^}/p' "$self"; cat "$certificates"; } | sha256sum | cut -c1-12).tar
 [ -f "$base" ] || make_base
