@@ -40,13 +40,11 @@ class GpuPool:
         late = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
         api.create("/apis/storage.k8s.io/v1/storageclasses", {"metadata": {"name": name}, **late})
         shared = {"accessModes": ["ReadWriteOnce"], "storageClassName": name}
-        for path, spec in (
-            ("/api/v1/persistentvolumes", {"capacity": size, "hostPath": {"path": "/nonexistent"}}),
-            ("/api/v1/namespaces/default/persistentvolumeclaims", {"resources": {"requests": size}}),
-        ):
-            api.create(path, {"metadata": {"name": name}, "spec": shared | spec})
-        volume = f"/api/v1/persistentvolumes/{name}"
-        self.cluster.wait(lambda: api.get(volume)["status"]["phase"] == "Available", "the volume")
+        named, volumes = {"metadata": {"name": name}}, "/api/v1/persistentvolumes"
+        api.create(volumes, named | {"spec": shared | {"capacity": size, "hostPath": {"path": "/none"}}})
+        self.cluster.wait(lambda: api.get(f"{volumes}/{name}")["status"]["phase"] == "Available", "a volume")
+        claims = "/api/v1/namespaces/default/persistentvolumeclaims"
+        api.create(claims, named | {"spec": shared | {"resources": {"requests": size}}})
         return name
 
     def leave_free(self, layout: Sequence[tuple[int, int]]) -> None:
