@@ -256,6 +256,11 @@ class Persona:
                 await asyncio.Event().wait()
             else:
                 tries = await self._wait_to_retry(rule, tries + 1)
+                # A further kubelet has deleted the socket meanwhile. These plugins serve anew for each one.
+                if self.vendor.kubelet_new_seconds is not None and self._server and self._server.socket_lost:
+                    await self._stop_server(Termination())
+                    await self._serve()
+                    self.service.restarted()
         return waited
 
     async def _wait_to_retry(self, rule: Retry, tries: int) -> int:
