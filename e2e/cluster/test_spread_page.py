@@ -35,22 +35,18 @@ EKS = {
 STEPS = section("Set it up").replace(section("Install numaplace"), "")
 PINNED_STEPS = STEPS.replace("{cpu: 230m}", "{cpu: 230m, memory: 1465Mi}")
 
-ONLY_PLAIN = pytest.mark.parametrize("hugepages_gib", [0], ids=["plain"], indirect=True)
+ALSO_WITH_HUGEPAGES = pytest.mark.parametrize("hugepages_gib", [0, 1], ids=["plain", "hugepages"])
 
 REPLICAS = [f"db-{number}" for number in range(6)]
 
 
-@pytest.fixture(scope="module", params=[0, 1], ids=["plain", "hugepages"])
-def hugepages_gib(request: pytest.FixtureRequest) -> int:
-    return request.param
+def machine(hugepages_gib: int) -> SimulatedTopology:
+    return SimulatedTopology.uniform(2, cpus_each=32, memory_gib_each=8, hugepages_gib_each=hugepages_gib)
 
 
 @pytest.fixture(scope="module")
-def fresh_session(hugepages_gib: int) -> Iterator[Fresh]:
-    topology = SimulatedTopology.uniform(2, cpus_each=32, memory_gib_each=8, hugepages_gib_each=hugepages_gib)
-    scratch = built("scratch") / str(hugepages_gib)
-    scratch.mkdir()
-    with fresh_cluster(scratch, topology=topology) as cluster:
+def fresh_session() -> Iterator[Fresh]:
+    with fresh_cluster(built("scratch"), topology=machine(0)) as cluster:
         yield cluster
 
 
@@ -173,9 +169,17 @@ class Reader:
         until(lambda: phases() == ["Running"] * len(REPLICAS), "the pods", limit_seconds=120, detail=phases)
 
 
-@pytest.fixture(params=["1.37", "1.34"])
-def reader(fresh: Fresh, request: pytest.FixtureRequest) -> Iterator[Reader]:
-    made = Reader(fresh, request.param_index)
+@pytest.fixture
+def hugepages_gib() -> int:
+    return 0
+
+
+@pytest.fixture(params=[0, 1], ids=["1.37", "1.34"])
+def reader(fresh: Fresh, hugepages_gib: int, request: pytest.FixtureRequest) -> Iterator[Reader]:
+    made = Reader(fresh, request.param)
+    large = fresh.large[made.node.name]
+    for folder in (large.folder, large.space.folder):  # The daemon's host files, and the kubelet's.
+        machine(hugepages_gib).write(folder / "host")
     with made.kubelet.running_with(EKS):
         made.deploy()
         yield made
@@ -184,6 +188,7 @@ def reader(fresh: Fresh, request: pytest.FixtureRequest) -> Iterator[Reader]:
         )
 
 
+@ALSO_WITH_HUGEPAGES
 def test_the_path_with_a_policy(reader: Reader, hugepages_gib: int) -> None:
     """With hugepages, the output has pinned memory, so the reader also adds the rule for each boot."""
     rule = section("Pin the memory").partition("When you")[2]
@@ -192,20 +197,19 @@ def test_the_path_with_a_policy(reader: Reader, hugepages_gib: int) -> None:
     reader.assert_spread(pinned=bool(hugepages_gib))
 
 
-@ONLY_PLAIN
 def test_the_path_with_pinned_memory(reader: Reader) -> None:
     reader.install()
     reader.follow(section("Pin the memory") + PINNED_STEPS.partition("### Add the other nodes")[2])
     reader.assert_spread(pinned=True)
 
 
+@ALSO_WITH_HUGEPAGES
 def test_the_printed_steps_alone(reader: Reader, hugepages_gib: int) -> None:
     reader.install()
     reader.follow_the_terminal()
     reader.assert_spread(pinned=bool(hugepages_gib))
 
 
-@ONLY_PLAIN
 def test_the_path_with_nri(reader: Reader) -> None:
     text = section("With NRI instead of a policy")
     (reservation,) = re.findall(r"`(systemReserved: .*?)`", text)
