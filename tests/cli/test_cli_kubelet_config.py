@@ -405,7 +405,11 @@ async def test_pinned_memory_on_talos_gets_a_note_instead_of_an_impossible_step(
     runs_on(ask, "Talos (v1.11.2)")
     for result in (await ask(EKS, change=EKS_PINNED), await ask(EKS, PIN), await ask(EKS | EKS_PINNED)):
         assert (result.code, "only for new nodes" in result.err, "tmpfiles" in result.err) == (0, True, False)
-    assert "only to a new node" in (await ask(EKS | EKS_PINNED, UNPIN)).err
+    steps = (await ask(EKS | EKS_PINNED, UNPIN)).err
+    assert ("only to a new node" in steps.partition("Put the settings")[0], "drain n1" in steps) == (
+        True,
+        False,
+    )
     assert "Talos cannot" not in (await ask(EKS, change={"maxPods": 5})).err
 
 
@@ -430,10 +434,64 @@ async def test_each_rejected_pod_is_named_instead_of_the_steps(ask: Site) -> Non
     assert ("kubectl drain" in result.err, "use NRI" in result.err) == (False, True)
 
 
-async def test_a_pods_fraction_of_a_byte_is_named_under_pinned_memory(ask: Site) -> None:
+async def test_a_pods_fraction_of_a_byte_is_rejected_under_pinned_memory(ask: Site) -> None:
     pods = [{"cpu": "1", "memory": size} for size in ("1.5Gi", "1.2Gi", "1.2G")]
-    assert "Use Mi for db/pod-1." in (await ask(EKS, PIN, pods=pods)).err
-    assert "Use Mi" not in (await ask(EKS, pods=pods)).err
+    result = await ask(EKS, PIN, pods=pods)
+    assert (result.code, re.findall(r"db/pod-\d", result.err)) == (1, ["db/pod-1"])
+    assert (await ask(EKS, pods=pods)).code == 0
+
+
+async def test_a_policy_that_exposes_pinned_pods_to_a_restart_is_refused(ask: Site) -> None:
+    """Under the policy none, the init containers can take the memory of the other NUMA node."""
+    has, pods = EKS | EKS_PINNED | {"topologyManagerPolicy": "none"}, DATABASES[:3]
+    result = await ask(has, pods=pods, init=pods[0], marker=False)
+    assert (result.code, "can stop 3 of 3" in result.err, "without a drain stops" in result.err) == (
+        1,
+        True,
+        False,
+    )
+
+
+async def test_one_numa_node_gets_the_notes_too(ask: Site) -> None:
+    has, pods = EKS | {"memoryManagerPolicy": "Static"} | reserved("993Mi"), DATABASES[:3]
+    result = await ask(has, PIN, pods=pods, init=pods[0], layout=[USUAL])
+    assert (result.code, "stops db/pod-0" in result.err, f"{PIN} is ignored" in result.err) == (0, True, True)
+
+
+async def test_the_option_keeps_the_files_own_reserved_memory(ask: Site) -> None:
+    result = await ask(EKS, PIN, change=reserved("1Gi"))
+    assert (result.code, result.out, "adds up" in result.err) == (1, "", True)
+
+
+async def test_kubeadms_zeros_are_confirmed_and_a_difference_is_named(ask: Site) -> None:
+    has = EKS | {"fileCheckFrequency": "20s", "maxPods": 110}
+    file = {"fileCheckFrequency": "0s", "rotateCertificates": False, "mergeDefaultEvictionSettings": True}
+    assert "needs no change" in (await ask(has, change=file)).err
+    assert "differ from the node's: maxPods." in (await ask(has, change=file | {"maxPods": 5})).err
+    assert "needs no change" not in (await ask(has | {"rotateCertificates": True}, change=file)).err
+    assert "needs no change" not in (await ask(None, file=HEADER, change={"cpuCFSQuota": False})).err
+
+
+async def test_a_second_run_says_what_its_file_lacks(ask: Site) -> None:
+    assert "pass that file with -f" in (await ask(EKS | ALIGNED)).err
+
+
+@pytest.mark.parametrize(
+    ("enforced", "zero"), [("pods", {"systemReserved": {"cpu": "0"}}), ("system-reserved", {})]
+)
+async def test_a_strict_reservation_cannot_grow(ask: Site, enforced: str, zero: Any) -> None:
+    strict = ALIGNED | {"cpuManagerPolicyOptions": {"strict-cpu-reservation": "true"}}
+    result = await ask(EKS | strict | {"enforceNodeAllocatable": [enforced]})
+    assert read_yaml(result.out) == HEADER | strict | EKS_CPU | {"reservedSystemCPUs": ""} | zero
+
+
+async def test_the_kubelet_is_restarted_only_after_its_state_is_deleted(ask: Site, root: Path) -> None:
+    marker = root / "host/proc/1/root/var/lib/kubelet/kubeadm-flags.env"
+    marker.parent.mkdir(parents=True)
+    marker.touch()
+    before, _, after = (await ask(EKS)).err.partition("rm -f")
+    assert ("systemctl restart" in before, "systemctl restart kubelet" in after) == (False, True)
+    assert "keep their other entries" in before
 
 
 async def test_unknown_requests_are_named(ask: Site) -> None:
