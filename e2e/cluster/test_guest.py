@@ -91,6 +91,7 @@ def test_the_page_sets_up_a_node_in_use(cluster: GuestCluster, workloads: Worklo
     cluster.shell("kubectl delete deployment earlier")
     cluster.configure_kubelet(KUBELET | {"reservedSystemCPUs": f"0,{NUMA_NODE.cpus}"})
     wait_until_steering(cluster)
+    cluster.page("Check the node").run("doctor")
     cluster.page("Uncordon the node").run()
 
 
