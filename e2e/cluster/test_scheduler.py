@@ -19,7 +19,6 @@ import pytest
 import yaml
 from cluster.anycluster import KUBELET_CONFIGURATION
 from cluster.exporter import OBJECTS, exporting
-from cluster.gated import PODS, denial_of
 from cluster.shell import REPOSITORY
 from cluster.testsite import DAEMON_PODS, Site
 from harness.flows import run_one_by_one
@@ -45,6 +44,7 @@ BURST: tuple[tuple[int, Mapping[str, int]], ...] = (
 Where two of them are, a node of two NUMA nodes has 6 VFs left, and no room for a third.
 """
 
+_PODS = "/api/v1/namespaces/default/pods"
 _GATE_PODS = f"{DAEMON_PODS}?labelSelector=app.kubernetes.io/name%3Dnumaplace-gate"
 _DEFINITION = (
     "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/noderesourcetopologies.topology.node.k8s.io"
@@ -216,9 +216,15 @@ def test_under_restricted_only_the_gate_keeps_a_pod_from_its_rejection(aligned: 
         run_one_by_one(node, [Pod.of(unique("filler"), {VF: 5}) for _ in range(2)], limit_seconds=60)
         manifest = Pod.of(unique("wide"), {VF: 5}).manifest()
         manifest["spec"] |= {"schedulerName": NAME, "nodeSelector": {"kubernetes.io/hostname": node.name}}
-        path = f"{PODS}/{site.api.create(PODS, manifest)['metadata']['name']}"
+        path = f"{_PODS}/{site.api.create(_PODS, manifest)['metadata']['name']}"
+
+        def refusal() -> str:
+            status = site.api.get(path)["status"]
+            messages = (one.get("message", "") for one in status.get("conditions", ()))
+            return status.get("reason") or next((one for one in messages if "numaplace gate" in one), "")
+
         with topology_aware(site, tmp_path):
-            found = until(lambda: (pod := site.api.get(path))["status"].get("reason") or denial_of(pod), "it")
+            found = until(refusal, "the kubelet's rejection or the gate's denial")
         site.api.delete(path, grace_seconds=0)
         site.both.clear()
         return found
