@@ -152,3 +152,11 @@ def test_commands_do_not_load_what_they_do_not_need(argv):
     )
     done = subprocess.run([sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True)
     assert done.stdout.splitlines()[-1] == "loaded:"
+
+
+@pytest.mark.parametrize("argv", [["affinity", "-f", "-"], ["simulate", "-"]], ids=" ".join)
+def test_a_closed_standard_input_is_an_empty_file(argv, monkeypatch):
+    monkeypatch.setattr(sys, "stdin", None)
+    console = Console(out=io.StringIO(), err=io.StringIO(), env={})
+    assert main(argv, console) == 2
+    assert console.err.getvalue().splitlines()[1].startswith("-: ")

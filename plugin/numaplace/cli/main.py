@@ -6,6 +6,7 @@ Only the requested command's module is imported. For example, the daemon does no
 from __future__ import annotations
 
 import importlib
+import io
 import os
 import signal
 import sys
@@ -101,6 +102,7 @@ def main(
         # before it could return those resources to the plugins.
         signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
     console = console or Console()
+    sys.stdin = sys.stdin or io.TextIOWrapper(io.BytesIO())  # Python has None for a closed one
     # gRPC's C core writes lines of its own to standard error, even when a kubelet just restarts.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
     try:

@@ -114,7 +114,7 @@ def _balance(facts: Facts) -> Balance | None:
 
 def _read_objects() -> ClusterObjects:
     source = "--cluster-objects: standard input"
-    data = sys.stdin.buffer.read(MAX_OBJECTS_BYTES + 1) if sys.stdin else b""
+    data = sys.stdin.buffer.read(MAX_OBJECTS_BYTES + 1)
     if len(data) > MAX_OBJECTS_BYTES:
         raise InputError(f"{source}: must be at most {MAX_OBJECTS_BYTES >> 20} MiB")
     return parse_cluster_objects(data.decode(errors="replace"), source=source)
