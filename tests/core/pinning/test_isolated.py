@@ -135,3 +135,14 @@ def test_a_partly_isolated_core_is_no_first_choice(more, expected):
 def test_the_cores_of_an_init_container_count_for_full_pcpus_only():
     machine = node(frozenset(), cpu_options={"full-pcpus-only": "true"})
     assert started(machine, app("a", 14, init=2))[1] == [set(range(2, 16))]
+
+
+@pytest.mark.parametrize("policy", [PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE])
+def test_a_sidecar_does_not_follow_the_isolated_cpus_of_an_init_container(policy):
+    machine, poller = node(frozenset(range(2, 8)), policy=policy), app("a", 4, PAGES | {GPU: 1})
+    init = replace(container("init", cpu=2, gpu=1), kind=ContainerKind.INIT)
+    sidecar = replace(container("proxy", cpu=2), kind=ContainerKind.SIDECAR)
+    poller = replace(poller, init_containers=(init, sidecar))
+    ledger = reserve(machine, EMPTY, poller, "init", devices=gpus(nodes=1), held={}, at_seconds=0).ledger
+    assert ledger.of("a", "main").cpus < set(range(8))
+    assert ledger.of("a", "proxy").cpus == {8, 9}
