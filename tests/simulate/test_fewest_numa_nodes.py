@@ -216,6 +216,26 @@ def test_memory_spills_within_the_socket_of_its_gpu(memory):
     assert (last["cpus"], last["memory"][0]["numa"]) == ("96-99", [2, 3])
 
 
+@pytest.mark.parametrize(("closeness", "database", "sidecar"), [("auto", 8, 2), ("off", 12, 0)])
+def test_a_pod_without_an_aligned_place_gets_the_gpu_that_has_its_cpus(closeness, database, sidecar):
+    """The NICs are on other NUMA nodes than the GPUs. NUMA node 0 has too few CPUs left."""
+    node = {
+        "numaNodes": [{"id": n, "cpus": f"{16 * n}-{16 * n + 15}", "memory": "64Gi"} for n in range(4)],
+        "distances": [[10, 12, 32, 32], [12, 10, 32, 32], [32, 32, 10, 12], [32, 32, 12, 10]],
+        "cpuTopology": {"sockets": {0: "0-31", 1: "32-63"}},
+        "devices": [{"resource": (GPU, VF)[n % 2], "numa": n, "count": 2} for n in range(4)],
+    }
+    pod = {"name": "job", "containers": [{"name": "main", "cpu": 6, "memory": "1Gi", GPU: 1, VF: 1}]}
+    if sidecar:
+        pod["initContainers"] = [{"name": "side", "cpu": 2, "memory": "1Gi", "restartPolicy": "Always"}]
+    nri = {"mode": "exclusive", "reservedCPUs": "0-1", "memory": False}
+    steps = [creation("db", {"cpu": database, "memory": 1}), {"create": pod}]
+    placement = {"goal": "pack", "closeness": closeness, "nri": nri}
+    played = simulate(parse({"node": node, "placement": placement, "steps": steps})).steps
+    main = step_document(played[-1])["containers"][-1]
+    assert (main["cpus"], main["devices"][GPU]["numa"]) == ("32-37", [2])
+
+
 def test_gpus_without_local_cpus_are_divided_if_that_keeps_the_pod_on_one_socket():
     steps = [{"cpu": 31, "memory": 1}, {"cpu": 48, "memory": 1, GPU: 2}]
     last = last_container(steps, gpus=[0, 0, 2, 3])

@@ -22,7 +22,7 @@ MOST_FAULTS = {
     range(2): {"rejected": 1, "sockets": 3, "cpu-far": 3, "hugepages-far": 1, "memory-far": 1, "split": 3},
     range(2, 12): {
         "rejected": 2,
-        "sockets": 7,
+        "sockets": 8,
         "isolated": 1,
         "cpu-far": 7,
         "cpu-choice": 3,

@@ -11,7 +11,7 @@ devices has no seat, and takes the fewest NUMA nodes.
 
 Each of these criteria then breaks the ties of those above it:
 
-1. No far seat.
+1. No far seat, and then the most CPUs on the seat and on its sockets.
 2. The fewest NUMA nodes, and then the fewest sockets.
 3. Unbound memory, which Linux takes from other NUMA nodes if necessary: the fewest NUMA nodes and sockets
    together with those others, and then the most local bytes.
@@ -31,7 +31,7 @@ from numaplace.core.model.mask import mask_of, narrowest, union_of, width
 from numaplace.core.model.names import MEMORY, ResourceName
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.offers import Offer, Unbound, hold
-from numaplace.core.pinning.seats import near_seats, sets_around, with_cpus
+from numaplace.core.pinning.seats import cpus_nearby, near_seats, sets_around, with_cpus
 from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.topology_manager.compare import Criteria, Rule, best_of, compare
 from numaplace.core.topology_manager.hint import Hint
@@ -95,8 +95,8 @@ def fewest(
     near: list[int] = []
     if narrowest_seats:
         near = near_seats(allocator.topology, around, offers)
-        near_sets = {mask for seat in near for mask in around[seat]}
-        keep_least(lambda mask: (mask not in near_sets,), Rule.CLOSEST)
+        nearby = cpus_nearby(allocator.topology, {seat: around[seat] for seat in near}, cpus)
+        keep_least(lambda mask: (mask not in nearby, -nearby.get(mask, 0)), Rule.CLOSEST)
         keep_least(lambda mask: (width(mask),), Rule.NARROWEST)
     keep_least(extent, Rule.CLOSEST)
     if unbound is not None:

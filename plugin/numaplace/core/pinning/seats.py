@@ -48,6 +48,18 @@ def near_seats(
     return [seat for seat in sockets if sockets[seat] == least or hold(memory, topology.on_sockets_of(seat))]
 
 
+def cpus_nearby(
+    topology: NumaTopology, around: Mapping[int, Sequence[int]], cpus: LocalCpus
+) -> dict[int, int]:
+    """Count for each set the requested CPUs that its best seat has, plus those that the seat's sockets have.
+
+    The choice of devices cannot replace this: it counts a sidecar's CPUs as free, and ``closeness: off``
+    makes it ignore CPUs.
+    """
+    counts = {seat: cpus.within(seat) + cpus.within(topology.on_sockets_of(seat)) for seat in around}
+    return {mask: counts[seat] for seat in sorted(counts, key=counts.__getitem__) for mask in around[seat]}
+
+
 def sets_around(
     topology: NumaTopology, seat: int, offers: Mapping[ResourceName, Offer], cpus: LocalCpus
 ) -> list[int]:
