@@ -271,15 +271,28 @@ async def test_the_rate_of_connections_is_bounded(site):
         await until(lambda: not site.overlaps(both))
 
 
-async def test_a_cgroup_that_refuses_its_updates_is_reported_and_gets_no_connection(site, monkeypatch):
+async def test_a_cgroup_that_refuses_its_updates_is_reported_and_gets_one_connection(site, monkeypatch):
     monkeypatch.setattr(exclusive, "VERIFY_SECONDS", 0.01)
     site.put_into_cgroup(await site.run("plain"), "0-15")
     async with site.serving() as served:
         for number, cores in enumerate((1, 2)):
             await site.run(f"router{number}", cores)
             await served.shows(1, "numaplace_nri_degraded_containers", reason="not-applied")
+            await until(lambda: site.connections)
             await site.checked()
-    assert not site.connections
+    assert site.connections == 1
+
+
+async def test_an_update_that_the_runtime_has_lost_is_repeated(site, monkeypatch):
+    monkeypatch.setattr(exclusive, "VERIFY_SECONDS", 0.01)
+    plain = await site.run("plain")
+    site.put_into_cgroup(plain, "0-15")
+    before = site.runtime.containers[plain.id]
+    async with site.serving():
+        router = await site.run("router", 2)
+        site.runtime.containers[plain.id] = before
+        assert site.overlaps((plain, router))
+        await until(lambda: not site.overlaps((plain, router)))
 
 
 async def test_a_cgroup_is_reported_only_while_it_lacks_half_of_its_shared_cpus(site, monkeypatch):
