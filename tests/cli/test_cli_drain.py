@@ -25,7 +25,7 @@ NO_ROOM = "ml/chat-0 has no aligned room"
 @pytest.fixture
 def run(monkeypatch):
     def call(cluster, *arguments):
-        monkeypatch.setattr("sys.stdin", io.StringIO(cluster.text()))
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(cluster.text().encode())))
         return Runner()("fit", *arguments, "--daemons", "-")
 
     return call

@@ -25,7 +25,7 @@ def state(*counts, **more):
 def report(monkeypatch):
     def run(states, *options):
         lines = (f"{name} {body.decode()}\n" for name, body in states.items())
-        monkeypatch.setattr("sys.stdin", io.StringIO("".join(lines)))
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO("".join(lines).encode())))
         out = io.StringIO()
         assert main(["report", "--daemons", "-", *options], Console(out=out, err=io.StringIO(), env={})) == 0
         return json.loads(out.getvalue()) if options else out.getvalue()
