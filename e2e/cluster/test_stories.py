@@ -375,7 +375,8 @@ def test_pods_that_waited_during_the_drain_do_not_stop_steering(
     gated.kubectl("delete", "pod", replaced)
     gated.wait(lambda: replaced not in homes(worker), "the pod to go")
     gated.wait_running(2 * NUMA_NODES)
-    assert "2 nodes: 2 ok" in cluster.shell(DOCTOR).out
+    # Such init containers endanger a restart of the kubelet, but nothing else is wrong.
+    assert re.findall(r"\[([a-z-]+)\]", cluster.shell(DOCTOR).out) == ["restart-stops-pods"]
 
 
 def test_a_static_pod_that_the_new_scope_stops_returns_with_a_changed_manifest(
