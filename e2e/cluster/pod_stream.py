@@ -52,7 +52,9 @@ def _outcome_of_a_pod(fresh: Fresh, node: NodeSite, limits: Mapping[str, str | i
 
     def kubelets_status() -> Json | None:
         status = api.get(path)["status"]
-        return status if status["phase"] != "Pending" or "startTime" in status else None
+        # NRI acts after the admission. Pods that are deleted before they run would also swamp the runtime.
+        is_admitted = "startTime" in status and "cpu" not in limits
+        return status if status["phase"] != "Pending" or is_admitted else None
 
     node.create(pod)
     status = until(kubelets_status, f"the admission of {pod.name}", limit_seconds=120, every_seconds=0.1)
