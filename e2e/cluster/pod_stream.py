@@ -16,6 +16,7 @@ from harness.waiters import until
 
 ADMITTED = "admitted"
 PODS_AT_ONCE = 3
+_PODS = "/api/v1/namespaces/default/pods"
 _GPU_AND_VF = {NVIDIA: 1, VF: 1}
 
 
@@ -48,15 +49,24 @@ def wait_for_new_pod(outcomes: list[str]) -> None:
 
 def _outcome_of_a_pod(fresh: Fresh, node: NodeSite, limits: Mapping[str, str | int]) -> str:
     api, pod = fresh.site.api, Pod.of(unique("stream"), limits)
-    path = f"/api/v1/namespaces/default/pods/{pod.name}"
+    path = f"{_PODS}/{pod.name}"
+    # NRI acts after the admission. Pods that are deleted before they run would also swamp the runtime.
+    must_run = "cpu" in limits
 
     def kubelets_status() -> Json | None:
         status = api.get(path)["status"]
-        # NRI acts after the admission. Pods that are deleted before they run would also swamp the runtime.
-        is_admitted = "startTime" in status and "cpu" not in limits
-        return status if status["phase"] != "Pending" or is_admitted else None
+        is_enough = "startTime" in status and not must_run
+        return status if status["phase"] != "Pending" or is_enough else None
 
     node.create(pod)
     status = until(kubelets_status, f"the admission of {pod.name}", limit_seconds=120, every_seconds=0.1)
-    api.delete(path, grace_seconds=0)
+    # Without pod cgroups, as on these nodes, kubelet 1.34 can panic when a running pod is deleted by force
+    # (doPodResizeAction).
+    api.delete(path, grace_seconds=None if must_run else 0)
+    until(
+        lambda: not api.items(f"{_PODS}?fieldSelector=metadata.name={pod.name}"),
+        f"the deletion of {pod.name}",
+        limit_seconds=120,
+        every_seconds=0.1,
+    )
     return status.get("message", "failed") if status["phase"] == "Failed" else ADMITTED
