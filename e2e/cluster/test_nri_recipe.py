@@ -1,4 +1,4 @@
-"""The recipe "With NRI instead of a policy" of docs/steering.md, with the chart, kubelets and containerd.
+"""The values of docs/databases.md, with the chart, kubelets and containerd.
 
 Each node has four NUMA nodes of 32 simulated CPUs, and attached plugins. The CPUs and memory of a container
 are those that containerd passes to runc (large_node.py).
@@ -20,7 +20,7 @@ from cluster.kep_rule import LEAST, LOWEST_ID, MOST, Machine
 from cluster.manual import Section, wait_until_attached, write_values
 from cluster.shell import REPOSITORY
 from cluster.testsite import NodeSite, merged
-from docs.stories_page import STORIES, Story, yaml_block
+from docs.stories_page import NRI_VALUES, STORIES, Story
 from harness.flows import run_one_by_one, wait_for
 from harness.hardware import NVIDIA, NVIDIA_PER_NODE, VF, VFS_PER_PORT
 from harness.pods import Container, Pod, unique
@@ -29,7 +29,7 @@ from harness.waiters import until
 
 pytestmark = pytest.mark.timeout(600)
 
-RECIPE = yaml_block("nri:")
+RECIPE = merged({"config": NRI_VALUES["config"]}, {"config": {"nri": {"reservedCPUs": "0,32"}}})
 CPUS_EACH, MEMORY_GIB, HUGEPAGES_GIB = 32, 8, 1
 TOPOLOGY = SimulatedTopology.uniform(
     4, cpus_each=CPUS_EACH, memory_gib_each=MEMORY_GIB, hugepages_gib_each=HUGEPAGES_GIB
@@ -55,7 +55,7 @@ INJECTED = Pod("injected", (box("main", 1, {VF: 1}), box("worker", 4, {NVIDIA: 1
 
 
 def allocatable() -> list[dict[str, float]]:
-    """Return each NUMA node's amounts without the recipe's CPUs and the 5 % of docs/nri.md, in MiB."""
+    """Return each NUMA node's amounts without the reserved CPUs and the 5 % of docs/nri.md, in MiB."""
     reserved = Counter(int(cpu) // CPUS_EACH for cpu in RECIPE["config"]["nri"]["reservedCPUs"].split(","))
     same = {"memory": 1024 * (0.95 * MEMORY_GIB - HUGEPAGES_GIB), PAGES: 1024 * HUGEPAGES_GIB}
     same |= {VF: 2 * VFS_PER_PORT, NVIDIA: NVIDIA_PER_NODE}
@@ -145,7 +145,7 @@ def cluster() -> Iterator[Fresh]:
     with fresh_cluster(built("scratch"), topology=TOPOLOGY) as fresh:
         for operator in OPERATORS:
             fresh.deploy(operator)
-        Section(fresh, "docs/steering.md", "Install numaplace").run("install -m")
+        Section(fresh, "docs/databases.md", "Install numaplace").run("install -m")
         yield fresh
 
 

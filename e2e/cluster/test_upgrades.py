@@ -27,7 +27,7 @@ from cluster.manual import Commands
 from cluster.runtime import DEBIANS_VERSION
 from cluster.shell import Bash
 from cluster.testsite import DAEMON_PODS, NAMESPACE, RELEASE, merged
-from docs.stories_page import yaml_block
+from docs.stories_page import nri_config
 from harness import podresources
 from harness.hardware import SOURCES, VF
 from harness.personas import SPREAD, PersonaProcess
@@ -71,7 +71,7 @@ def values_for(large):
         "extraArgs": ["--host-sysfs=/simulated/sys"],
         "config": {"nri": {"reservedCPUs": reserved}, "kubelet": {"configFile": KUBELET_CONFIGURATION}},
     }
-    return merged(yaml_block("nri:"), own)
+    return merged({"config": nri_config()}, own)
 
 
 class Site:

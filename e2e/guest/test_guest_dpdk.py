@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from cluster import kep_rule
-from docs.stories_page import KUBELET, STORIES, yaml_block
+from docs.stories_page import KUBELET, STORIES, nri_config
 from guest.boot import VFS_PER_PORT
 from guest.keeper import GuestLogs
 from guest.machine import Machine, NumaNode
@@ -90,10 +90,8 @@ def serve(site: Site, strategy: str, settings: Mapping[str, object]) -> None:
 
 
 def with_nri(site: Site, strategy: str) -> None:
-    recipe = yaml_block("nri:")["config"]
-    recipe["nri"]["reservedCPUs"] = RESERVED_CPUS
     site.under(KubeletOptions(extra={"reservedSystemCPUs": RESERVED_CPUS}))
-    serve(site, strategy, recipe)
+    serve(site, strategy, nri_config(reservedCPUs=RESERVED_CPUS))
     wait_connected(site)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import pytest
-from docs.stories_page import yaml_block
+from docs.stories_page import nri_config
 from guest.node import probe_manifest
 from guest.pinning import ALL, HALF, WHOLE, run, serve, wait_connected, wait_for_cpus
 from guest.site import NET, POD_SECONDS, Site
@@ -93,8 +93,7 @@ def kernel_count(site: Site, file: str, name: str) -> int:
 def test_a_full_numa_node_gets_a_pod_killed_only_if_memory_is_bound(
     site: Site, report: Report, change: dict[str, object], kills: bool
 ) -> None:
-    recipe, node = yaml_block("nri:")["config"], site.node
-    recipe["nri"] |= {"reservedCPUs": "0,3", **change}
+    recipe, node = nri_config(reservedCPUs="0,3", **change), site.node
     site.under(KubeletOptions())
     site.serve("least-allocated", more={**recipe, "rescanInterval": "60s"})
     wait_connected(site)

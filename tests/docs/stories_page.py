@@ -1,4 +1,4 @@
-"""The settings of docs/steering.md, and the stories of docs/kep-6007.md. e2e/cluster reads them, too."""
+"""The settings of docs/steering.md and docs/databases.md, and the stories of docs/kep-6007.md."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from docs.doc_commands import blocks
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/steering.md"
 INSTALL = PAGE.with_name("install.md")
+DATABASES = PAGE.with_name("databases.md")
 _ROW = r"(?m)^\| (\d): [^|]+ \| `(\w+)` \|(?: `(\S+)`)? \| `numaplace \w+ docs/(\S+)` \|"
 
 
@@ -48,6 +49,13 @@ def yaml_block(containing: str, page: Path = PAGE) -> dict[str, Any]:
     """Return the page's only YAML block with this text."""
     return _block("yaml", containing, page)
 
+
+def nri_config(**nri: object) -> dict[str, Any]:
+    """Return the daemon's settings for NRI that the values of ``DATABASES`` result in, with further keys."""
+    return {"placement": {"scope": "pod"}, "nri": {"mode": "exclusive", "memory": "prefer", **nri}}
+
+
+NRI_VALUES = yaml_block("nri:", DATABASES)
 
 SHOWN_KUBELET = _block("text", "kind: KubeletConfiguration") | _block("text", "reservedMemory:")
 """The output of ``kubelet-config --pin-memory`` on the page's node."""

@@ -23,5 +23,5 @@ def test_only_instructions_need_the_prefix(tmp_path: Path) -> None:
 
 
 def test_values_are_found_in_blocks_and_in_sentences() -> None:
-    assert any("nri:" in one.text for one in in_blocks() if one.page == "steering.md")
+    assert any("nri:" in one.text for one in in_blocks() if one.page == "databases.md")
     assert any("kubeletVersions" in one.text for one in in_sentences() if one.page == "steering.md")

@@ -15,7 +15,7 @@ from numaplace.cli.main import main
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document
 from numaplace.simulate.simulator.run import simulate
-from stories_page import BOOT_RULE, INSTALL, KUBELET, PAGE, POLICIES, STORIES, yaml_block
+from stories_page import BOOT_RULE, INSTALL, KUBELET, NRI_VALUES, PAGE, POLICIES, STORIES, yaml_block
 
 VF = "intel.com/sriov_dpdk"
 NODE = {
@@ -88,9 +88,8 @@ def pod(name: str, *containers: dict[str, Any], init: dict[str, Any] | None = No
 
 
 def test_nri_spreads_whole_pods_and_starts_a_larger_one() -> None:
-    config = yaml_block("nri:")["config"]
     pods = [pod("a", {VF: 1}, {}), pod("b", {VF: 1}, {}), pod("large", {"cpu": 20}, {"cpu": 20})]
-    placement = {"goal": "spread", "nri": config["nri"], **config["placement"]}
+    placement = {"goal": NRI_VALUES["goal"], **NRI_VALUES["config"], "scope": "pod"}
     steps = [{"create": one} for one in pods]
     assert homes({"node": NODE, "placement": placement, "steps": steps}) == [[0], [1], [0, 1]]
 
@@ -101,8 +100,8 @@ def test_each_boot_deletes_only_the_memory_managers_state() -> None:
 
 
 def test_the_pods_return_from_the_drain_with_the_marker() -> None:
-    """In another order they would miss the goal, or wait for a node with a daemon."""
-    steps = ("helm install", "label node worker-2", "label namespace", "drain", "start kubelet", "uncordon")
+    """In another order they would miss the goal."""
+    steps = ("helm install", "label namespace", "drain", "start kubelet", "uncordon")
     shown = list(commands(PAGE))
     positions = [next(n for n, command in enumerate(shown) if step in command) for step in steps]
     assert positions == sorted(positions)

@@ -10,7 +10,15 @@ from doc_commands import excerpts, shows
 
 ROOT = Path(__file__).resolve().parents[2]
 START = ("README.md", "docs/quickstart.md", "docs/how-it-works.md", "docs/production.md")
-WALKTHROUGHS = ("quickstart.md", "kind.md", "upgrade.md", "gpudirect.md", "steering.md", "dra.md")
+WALKTHROUGHS = (
+    "quickstart.md",
+    "kind.md",
+    "upgrade.md",
+    "gpudirect.md",
+    "steering.md",
+    "databases.md",
+    "dra.md",
+)
 
 
 @pytest.mark.parametrize("name", [*START, "docs/images/overview.svg"])
@@ -28,7 +36,7 @@ def test_a_walkthrough_has_prerequisites_and_output(name: str) -> None:
 
 @pytest.mark.parametrize("name", WALKTHROUGHS)
 def test_a_cluster_test_follows_the_walkthrough(name: str) -> None:
-    tests = ("test_guide.py", "test_quickstart.py")
+    tests = ("test_guide.py", "test_quickstart.py", "test_databases_page.py")
     assert any(f'"docs/{name}"' in (ROOT / "e2e/cluster" / test).read_text() for test in tests)
 
 

@@ -15,8 +15,7 @@ def pod_scope_advice(*, single_numa_node: bool, nri: bool = False) -> str:
     """Return the steps. With ``nri``, numaplace assigns the CPUs, so the policy and the scope are its own."""
     check = "check that each pod fits one NUMA node, " if single_numa_node else ""
     if nri:
-        page = "docs/steering.md#with-nri-instead-of-a-policy"
-        return f"{check}drain the node, and then set placement.scope: pod ({page})"
+        return f"{check}drain the node, and then set placement.scope: pod (docs/nri.md#exclusive-cpus)"
     return f"{check}drain the node, and then set the kubelet's topologyManagerScope: pod ({KUBELET_STEPS})"
 
 

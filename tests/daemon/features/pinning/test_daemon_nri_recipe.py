@@ -1,4 +1,4 @@
-"""The recipe "With NRI instead of a policy" of docs/steering.md, under ordinary events on a node.
+"""The setup of docs/databases.md, under ordinary events on a node.
 
 The node has two NUMA nodes with 7 assignable CPUs, 32 GiB, 8 VFs and 4 GPUs each. Most tests bind the
 memory, so that the cpusets show where it was planned.
