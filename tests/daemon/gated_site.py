@@ -21,12 +21,12 @@ async def gated(site, *, marker=False, times=TIMES, lookups=False, **changes):
     Without ``lookups``, a test need not create its pods at the API server before they are bound.
     """
     gate = {"serviceAccount": "infra/gate", "marker": marker}
-    settings = steering(site, **{"steering": {}, "weights": "", "deadline": "5s", "gate": gate, **changes})
+    settings = steering(site, **{"weights": "", "deadline": "5s", "gate": gate, **changes})
     async with site.kubelet, site.serving(times=times, http=http_anywhere(), **settings) as served:
         if "env" in changes:
             await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)
         if not lookups:
-            object.__setattr__(served.steerer.context, "may_be_bound", None)
+            served.steerer.context.may_be_bound = None
         await quiet(served)
         yield served
 

@@ -117,8 +117,6 @@ class SteeringFailure(StrEnum):
 
     DEADLINE = "deadline"
     """An Allocate call missed its deadline."""
-    NO_LIST = "no-list"
-    """PodResources did not respond in time, or has been unavailable for too long."""
     UNDELIVERED = "undelivered"
     """The kubelet did not apply a device list in time."""
     ALIGNMENT = "alignment"

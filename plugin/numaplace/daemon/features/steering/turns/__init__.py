@@ -1,1 +1,1 @@
-"""Steering (``core.steering``) with the binding gate, a webhook that announces pods before binding."""
+"""Steers each pod that the binding gate announces, in the pod's *turn* (``core.steering``)."""

@@ -6,7 +6,7 @@ from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.steering.arrivals import holders, is_admitted, split_pod
-from numaplace.daemon.features.steering.mode import Controller
+from numaplace.daemon.features.steering.context import SteeringContext
 
 MAX_REMEMBERED = 1024
 
@@ -22,8 +22,8 @@ class Contradiction:
     these pods for ``Times.blame_seconds``, to see whether the kubelet admits it.
     """
 
-    def __init__(self, controller: Controller) -> None:
-        self._controller, self._context = controller, controller.context
+    def __init__(self, context: SteeringContext) -> None:
+        self._context = context
         self._model: KubeletModel | None = None
         self._rejected: dict[PodKey, tuple[Pod, frozenset[PodKey], float]] = {}
         self._evidence = ""
@@ -45,7 +45,7 @@ class Contradiction:
 
     def check(self) -> str:
         """Return the evidence that the model is wrong about this kubelet; empty if there is none."""
-        model, snapshot = self._controller.probe.model, self._context.snapshot
+        model, snapshot = self._context.probe.model, self._context.snapshot
         if model != self._model:
             self._model, self._rejected, self._evidence = model, {}, ""
         if snapshot is None or self._evidence:

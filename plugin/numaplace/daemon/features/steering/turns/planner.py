@@ -3,8 +3,6 @@
 The *binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound. The
 *verdict* is the daemon's response: whether the pod may be bound. ``core.steering.turn`` makes the plan. This
 module supplies its inputs and its deadline.
-
-The *marker* is the placeholder device that makes a pod without real devices steerable (``core.steering``).
 """
 
 from __future__ import annotations
@@ -18,7 +16,7 @@ from itertools import count
 from numaplace.api.turn import TurnResponse, Verdict
 from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import MARKER, NO_IDS, IdsByResource
+from numaplace.core.model.names import NO_IDS, IdsByResource
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
@@ -32,7 +30,8 @@ from numaplace.core.steering.rehearsal import Rehearsal
 from numaplace.core.steering.text import turn_clause
 from numaplace.core.steering.turn import Turn, grants_of, plan_turn
 from numaplace.core.topology_manager.options import PolicyName
-from numaplace.daemon.features.steering.mode import Controller
+from numaplace.daemon.features.steering.context import SteeringContext
+from numaplace.daemon.features.steering.suspension import Suspension
 from numaplace.daemon.features.steering.turns.contradiction import Contradiction
 from numaplace.daemon.features.steering.turns.precedents import Precedents
 from numaplace.util.threads import in_thread
@@ -47,41 +46,31 @@ Most plans take 2 ms, and starting a thread on a busy node takes longer than tha
 class Planner:
     """Plans one pod at a time."""
 
-    def __init__(self, controller: Controller) -> None:
-        self._controller = controller
-        self._context = controller.context
+    def __init__(self, context: SteeringContext, suspension: Suspension) -> None:
+        self._context, self._suspension = context, suspension
         self._planning = asyncio.Lock()
         self._numbers = count()
-        self.contradiction = Contradiction(controller)
-        self.precedents = Precedents(controller.context, self._allocations)
+        self.contradiction = Contradiction(context)
+        self.precedents = Precedents(context, self._allocations)
 
     @property
-    def model(self) -> KubeletModel:
-        """The model of the kubelet.
-
-        If the daemon serves the marker, the model counts the marker as a steerable resource.
-        """
-        model = self._controller.probe.model
-        if MARKER not in self._context.resources():
-            return model
-        return replace(model, steerable=model.steerable | {MARKER})
+    def takes_turns(self) -> bool:
+        """Whether any pod can be steered or rejected on this node."""
+        context = self._context
+        return self._suspension.may_steer or context.probe.model.refuses or context.settings.choice.strict
 
     def off(self) -> Refusal | None:
         """Return why no pod is steered now."""
-        settings = self._controller.settings
-        if not settings.on:
-            return Refusal(Reason.OFF)
-        suspended = self._controller.suspension.why(settings)
-        return suspended.decision.refusals[0] if suspended else None
+        return self._suspension.why() if self._context.settings.on else Refusal(Reason.OFF)
 
     def listed_state(self) -> ManagersState | StateUnknown:
         """Return the state of the kubelet's resource managers according to the latest PodResources List."""
-        context, controller = self._context, self._controller
-        if controller.suspension.untested(controller.settings):
+        context = self._context
+        if self._suspension.untested():
             return NOT_KNOWN
         unlisted, started = self._unlisted(), context.kubelet_started_seconds()
         return known_state(
-            self.model, context.snapshot, specs=context.specs, unlisted=unlisted, started_seconds=started
+            context.model, context.snapshot, specs=context.specs, unlisted=unlisted, started_seconds=started
         )
 
     def _allocations(self) -> Allocations | None:
@@ -89,12 +78,12 @@ class Planner:
         if (snapshot := context.snapshot) is None:
             return None
         started = context.kubelet_started_seconds()
-        return Allocations.of(self.model, snapshot, specs=context.specs, started_seconds=started)
+        return Allocations.of(context.model, snapshot, specs=context.specs, started_seconds=started)
 
     def _unlisted(self) -> IdsByResource:
         """Return the devices that may still be in use at the next admission, although List omits them."""
         state = self._context.state
-        released = self._controller.suspension.released() if state.unlisted else {}
+        released = self._suspension.released() if state.unlisted else {}
         # A List that was requested just before an Allocate call may already show that call's devices,
         # although ``core.state.ledger`` still counts them as not listed yet.
         listed, granted = state.listed.devices.held, state.ledger.in_flight()
@@ -109,9 +98,9 @@ class Planner:
         state, clock = self.listed_state(), self._context.clock
         if isinstance(state, StateUnknown):
             return None
-        until_seconds, choice = clock() + self._context.times.plan_seconds, self._controller.settings.choice
+        until_seconds, choice = clock() + self._context.times.plan_seconds, self._context.settings.choice
         return Rehearsal(
-            self.model, state, choice, off=self.off(), should_stop=lambda: clock() > until_seconds
+            self._context.model, state, choice, off=self.off(), should_stop=lambda: clock() > until_seconds
         )
 
     async def plan(
@@ -126,7 +115,7 @@ class Planner:
 
         ``stale`` has the NUMA nodes whose devices are still published without topology for earlier pods.
         """
-        model, choice = self.model, self._controller.settings.choice
+        model, choice = self._context.model, self._context.settings.choice
         # Plan under a new UID. The state may already contain this pod's real UID: the pod may have been
         # planned before, and another pod with the same requests may have taken over that plan.
         pod = replace(pod, uid=PodUid(f"plan-{next(self._numbers)}"))
@@ -157,7 +146,7 @@ class Planner:
             return TOPOLOGY_AFFINITY_ERROR, cause
         # A strict placement.policy rejects in GetPreferredAllocation, so it only affects pods that request
         # a resource that numaplace publishes.
-        if grants_of(pod.in_order, self._controller.probe.model) and (cause := self._context.rejection(pod)):
+        if grants_of(pod.in_order, self._context.probe.model) and (cause := self._context.rejection(pod)):
             return UNEXPECTED_ADMISSION_ERROR, cause
         return None
 

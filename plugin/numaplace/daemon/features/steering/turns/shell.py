@@ -9,6 +9,7 @@ carries out the effects that the queue returns, and publishes the device topolog
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from math import inf
 
@@ -21,15 +22,17 @@ from numaplace.core.steering.queue import messages as m
 from numaplace.core.steering.queue.advance import NO_PREDICTION, advance
 from numaplace.core.steering.queue.value import ConfirmTopology, MakePlan, Phase, Queue, ReadState, Timing
 from numaplace.core.steering.turn import Turn, grants_of
-from numaplace.daemon.features.steering.effects import Granted
-from numaplace.daemon.features.steering.mode import Controller
-from numaplace.daemon.features.steering.publisher import UNDELIVERED
+from numaplace.daemon.features.steering.context import SteeringContext
+from numaplace.daemon.features.steering.publisher import UNDELIVERED, Publisher
+from numaplace.daemon.features.steering.turns.effects import Granted
 from numaplace.daemon.features.steering.turns.planner import Planner
 from numaplace.daemon.features.steering.turns.report import TurnReport
 from numaplace.metrics.labels import SteeringFailure, TurnEnd
 from numaplace.util.errors import PeerError
 
 LOOKUPS_AT_ONCE = 4
+
+OnFailure = Callable[[SteeringFailure, str, BaseException | None], None]
 
 
 class Shell:
@@ -39,9 +42,17 @@ class Shell:
     each pod that still waits for its verdict.
     """
 
-    def __init__(self, controller: Controller, planner: Planner, report: TurnReport) -> None:
-        self._controller, self._planner, self._report = controller, planner, report
-        self._context = controller.context
+    def __init__(
+        self,
+        context: SteeringContext,
+        publisher: Publisher,
+        planner: Planner,
+        report: TurnReport,
+        *,
+        on_failure: OnFailure,
+    ) -> None:
+        self._context, self._publisher, self._planner, self._report = context, publisher, planner, report
+        self._on_failure = on_failure
         times = self._context.times
         timing = Timing(
             arrival_seconds=times.arrival_seconds,
@@ -72,7 +83,7 @@ class Shell:
             self._failed(exc)
 
     def _advance(self, event: m.Event, call: Granted | None) -> None:
-        now, publisher = self._context.clock(), self._controller.publisher
+        now, publisher = self._context.clock(), self._publisher
         self.queue, effects = advance(self.queue, event, now)
         if self.queue.withheld != publisher.withheld:
             publisher.send(self.queue.withheld, chosen=dict([call] if call else []), in_call=bool(call))
@@ -95,7 +106,7 @@ class Shell:
 
     def _failed(self, exc: Exception) -> None:
         self.close()
-        self._controller.failed(SteeringFailure.ERROR, repr(exc), exc)
+        self._on_failure(SteeringFailure.ERROR, repr(exc), exc)
 
     # Effects.
 
@@ -144,10 +155,8 @@ class Shell:
                 return await self._look_up()
 
     async def _confirm(self) -> m.Confirmed:
-        if not await self._controller.publisher.switch(
-            self.queue.withheld, self._context.times.at_rest_seconds
-        ):
-            self._controller.failed(SteeringFailure.UNDELIVERED, UNDELIVERED)
+        if not await self._publisher.switch(self.queue.withheld, self._context.times.at_rest_seconds):
+            self._on_failure(SteeringFailure.UNDELIVERED, UNDELIVERED, None)
         return m.Confirmed()
 
     async def _poll(self) -> m.Polled:
@@ -160,7 +169,7 @@ class Shell:
         turn = await planner.plan(pod, job.state, until_seconds=job.entry.until, stale=job.stale)
         name_conflict = pod.key in self._context.state.listed.entries
         denial = planner.denial(pod, turn, job.state)
-        return m.Planned(turn, grants_of(pod.in_order, planner.model), denial, name_conflict)
+        return m.Planned(turn, grants_of(pod.in_order, self._context.model), denial, name_conflict)
 
     async def _read(self) -> m.StateRead | m.StateUnavailable:
         context, planner = self._context, self._planner
@@ -211,7 +220,7 @@ class Shell:
 
         Pods whose binding this daemon has allowed are left out.
         """
-        model, snapshot = self._controller.probe.model, self._context.snapshot
+        model, snapshot = self._context.probe.model, self._context.snapshot
         allowed = {one.pod.uid for one in self.queue.expected if one.phase >= Phase.ALLOWED}
         others = (
             pod for pod in self._context.state.incoming_pods(self._context.specs) if pod.uid not in allowed
@@ -221,7 +230,7 @@ class Shell:
 
     def _is_aligned(self, pod: Pod) -> bool:
         snapshot = self._context.snapshot
-        return snapshot is not None and is_aligned(pod, self._controller.probe.model, snapshot)
+        return snapshot is not None and is_aligned(pod, self._context.probe.model, snapshot)
 
     def _listed(self) -> m.Listed | None:
         """Return the latest List as an event; ``None`` if the queue is empty or already has that List."""
@@ -231,7 +240,7 @@ class Shell:
         self._reviewed, entries = seen, self._context.state.listed.entries
         if (snapshot := self._context.snapshot) is None:
             return None
-        expected, model = {one.pod.key: one.pod for one in queue.expected}, self._controller.probe.model
+        expected, model = {one.pod.key: one.pod for one in queue.expected}, self._context.probe.model
         admitted = {
             use.key: [mask for one in use.containers if (mask := snapshot.container_mask(one))]
             for use in snapshot.pods

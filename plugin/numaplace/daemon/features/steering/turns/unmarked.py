@@ -12,25 +12,24 @@ from collections.abc import Iterator
 from numaplace.api.steering import UnsteeredPods
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
-from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.decision import Reason
 from numaplace.core.steering.remedies import marker_remedy
 from numaplace.core.steering.unmarked import MarkerNeeds, is_injected
-from numaplace.daemon.features.steering.mode import Controller
+from numaplace.daemon.features.steering.context import SteeringContext
 
 
 class Unmarked:
     """Judges the node's pods in one snapshot."""
 
-    def __init__(self, controller: Controller, model: KubeletModel, snapshot: Snapshot) -> None:
-        self._controller, self._snapshot = controller, snapshot
+    def __init__(self, context: SteeringContext, snapshot: Snapshot) -> None:
+        self._context, self._snapshot, model = context, snapshot, context.model
         self._is_served = MARKER in model.steerable
-        self._needs = MarkerNeeds(model, snapshot, controller.settings.choice)
+        self._needs = MarkerNeeds(model, snapshot, context.settings.choice)
 
     def needs_of(self, pod: Pod) -> frozenset[ResourceName]:
         """Return the resources for which the pod needs the marker; empty if the gate skips the pod."""
-        if pod.namespace == self._controller.settings.gate_namespace:
+        if pod.namespace == self._context.settings.gate_namespace:
             return frozenset()
         return self._needs.of(pod)
 
@@ -55,5 +54,5 @@ class Unmarked:
 
     def _pods(self) -> Iterator[Pod]:
         # Only the API server's copy of a pod has its current labels, and shows its owner.
-        specs = self._controller.context.announced.pods
+        specs = self._context.announced.pods
         return (specs[listed.key] for listed in self._snapshot.pods if listed.key in specs)

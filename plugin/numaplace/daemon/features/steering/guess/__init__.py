@@ -1,4 +1,0 @@
-"""Steering without the binding gate: predicts the next pod from declared and observed requests.
-
-``core.steering`` defines *steering* and the *binding gate*.
-"""
