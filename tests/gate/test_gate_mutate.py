@@ -15,6 +15,7 @@ from numaplace.core.scheduling.keys import WITHOUT_HARDWARE
 from numaplace.gate.mutate import mutations
 from numaplace.gate.new_pod import read_new_pod
 from opt_out_values import OPT_OUT_VALUES
+from pod_volumes import MARKED, WITH_IGNORED_RESOURCE
 
 PACK, GPU, PINNED = "/affinity/pack/default", {"nvidia.com/gpu": 1}, {"cpu": 2, "memory": "1Gi"}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -167,3 +168,17 @@ async def test_the_gate_counts_invalid_reviews_and_then_responds_with_a_patch(tm
         found = await response(pod_of())
         assert applied(pod_of(), json.loads(base64.b64decode(found.pop("patch")))) == mutated(pod_of())
         assert found == {"uid": "review", "allowed": True, "patchType": "JSONPatch"}
+
+
+@pytest.mark.parametrize("title", MARKED)
+def test_a_pod_without_devices_gets_no_marker_if_it_may_keep_its_only_data_in_itself(title):
+    pod, is_marked = MARKED[title]
+    pod = copy.deepcopy(pod)
+    for volume in pod["spec"]["volumes"]:
+        if len(volume) == 1:
+            volume["emptyDir"] = {}  # The API server's default.
+    assert (MARKER in mutated(pod, "/marker")["spec"]["containers"][0]["resources"]["limits"]) is is_marked
+
+
+def test_an_ignored_resource_is_no_reason_to_risk_a_pods_data():
+    assert mutated(WITH_IGNORED_RESOURCE, "/marker") == WITH_IGNORED_RESOURCE

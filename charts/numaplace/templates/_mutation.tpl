@@ -69,6 +69,24 @@ c.resources.limits.exists(name, c.resources.limits[name] != "0" && (
   {{- index . 1 | nindent 2 }}))
 {{- end -}}
 
+{{/*
+Whether the pod gets no marker for the sake of its data, as in is_spared of numaplace.core.model.marker and keeps_data
+of numaplace.core.model.volumes. This is no match condition: a later webhook may add a device or a claim, and the API
+server repeats only the mutations that have matched.
+*/}}
+{{- define "numaplace.cel.isSpared" -}}
+object.spec.?restartPolicy.orValue("Always") == "Always" &&
+!object.metadata.?ownerReferences.orValue([]).exists(owner,
+  owner.?controller.orValue(false) && owner.kind in ["ReplicaSet", "ReplicationController"]) &&
+[dyn(object.spec).?volumes.orValue([])].exists(volumes, size(volumes) > 1024 ||
+  volumes.exists(v, (has(v.ephemeral) || has(v.emptyDir) && v.emptyDir.?medium.orValue("") == "") &&
+    !v.?name.orValue("").matches("^(istio-|credential-socket|workload-certs|workload-socket|linkerd-)")) &&
+  !volumes.exists(v, has(v.persistentVolumeClaim) && !v.persistentVolumeClaim.?readOnly.orValue(false))) &&
+!(dyn(object.spec).containers + dyn(object.spec).?initContainers.orValue([])).exists(c,
+  c.?resources.?limits.hasValue() && c.resources.limits.exists(name, c.resources.limits[name] != "0" && (
+    name == "numaplace.io/numa" || {{ include "numaplace.cel.isDevice" . }} && !name.contains("kubernetes.io/"))))
+{{- end -}}
+
 {{- define "numaplace.marker.matchConditions" -}}
 # A pod with nodeName gets no turn, and a DaemonSet must also run on nodes without the marker.
 - name: pod-is-scheduled

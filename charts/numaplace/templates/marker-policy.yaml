@@ -30,9 +30,12 @@ spec:
         {{- include "numaplace.cel.needsMarker" (list $ "variables.guaranteed") | nindent 8 }},
         "/spec/{{ $field }}/" + string(number) + "/resources/")
     {{- end }}
+    - name: spared
+      expression: >-
+        {{- include "numaplace.cel.isSpared" . | nindent 8 }}
     # Not flatten(), which new expressions may use only from Kubernetes 1.35.
     - name: paths
-      expression: variables.containersPaths + variables.initContainersPaths
+      expression: (variables.containersPaths + variables.initContainersPaths).filter(path, !variables.spared)
   mutations:
     {{- range list "limits" "requests" }}
     - patchType: JSONPatch

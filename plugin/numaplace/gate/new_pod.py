@@ -30,6 +30,7 @@ class _Record(msgspec.Struct, rename="camel", frozen=True, gc=False):
 
 class _Owner(_Record, frozen=True):
     kind: str = ""
+    controller: bool | None = None
 
 
 _TopologyAnnotations = only_keys(KUEUE_TOPOLOGY_ANNOTATIONS)
@@ -153,7 +154,10 @@ def read_new_pod(body: bytes) -> NewPod:
     """
     request = decode(body, _Review).request
     spec, labels = request.object.spec, request.object.metadata.labels or ChoiceLabels()
-    model = KnownPod(PodUid(""), "", "", spec, declines_marker=labels.declines_marker).read()
+    controller = next((one.kind for one in request.object.metadata.owner_references if one.controller), "")
+    model = KnownPod(
+        PodUid(""), "", "", spec, controller_kind=controller, declines_marker=labels.declines_marker
+    ).read()
     if model is None:
         raise ValueError("the pod's spec is malformed, or has too many containers or resources")
     return NewPod(request.uid, request.object.metadata, decode(spec, _Spec), model)

@@ -18,6 +18,12 @@ OPT_OUT = f"{INJECT_LABEL}={DECLINED}"
 """A pod with this label gets no marker from its namespace. A marker in the pod's own limits stays."""
 DECLINING_VALUES = (DECLINED, "no", "off", "0", "disabled")
 
+SPARED = (
+    "A labelled namespace does not add it to a pod that may keep its only data in an emptyDir, which a "
+    "reboot would then delete"
+)
+"""Why a pod that ``is_spared`` lacks the marker."""
+
 
 def is_declining(value: str | None) -> bool:
     """Return whether this value of a pod's ``INJECT_LABEL`` opts the pod out.
@@ -42,7 +48,21 @@ def needs_marker(pod: Pod, container: Container, *, ignored: tuple[str, ...]) ->
 
     if pod.declines_marker or container.kind is ContainerKind.INIT or MARKER in container.limits:
         return False
-    return any(is_aligned(name) for name, amount in container.limits.items() if amount)
+    is_needed = any(is_aligned(name) for name, amount in container.limits.items() if amount)
+    return is_needed and not is_spared(pod, ignored=ignored)
+
+
+def is_spared(pod: Pod, *, ignored: tuple[str, ...]) -> bool:
+    """Return whether a labelled namespace adds no marker to the pod, for the sake of its data.
+
+    After a reboot, the kubelet rejects the pods whose devices have not registered yet, and deletes their
+    ``emptyDir`` volumes. A pod with a device has that risk anyway. The marker is such a device, so one marker
+    in the manifest opts the whole pod in.
+    """
+    limits = (name for one in pod.in_order for name, amount in one.limits.items() if amount)
+    return pod.keeps_data and not any(
+        name == MARKER or (is_extended_resource(name) and not name.startswith(ignored)) for name in limits
+    )
 
 
 def has_opted_out(pod: Pod) -> bool:

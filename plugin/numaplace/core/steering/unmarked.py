@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterator
 
 from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.amounts import amounts_of
-from numaplace.core.model.marker import has_opted_out
+from numaplace.core.model.marker import has_opted_out, is_spared
 from numaplace.core.model.names import (
     MARKER,
     MEMORY,
@@ -146,3 +146,12 @@ def is_injected(needs: Collection[ResourceName]) -> bool:
     It adds none for memory alone (``core.model.marker``), because each Guaranteed sidecar would get one.
     """
     return any(name != MEMORY for name in needs)
+
+
+def lacks_it_for_its_data(pod: Pod, needs: Collection[ResourceName]) -> bool:
+    """Return whether a labelled namespace spares a pod that needs the marker for these resources.
+
+    A daemon does not know the chart's ``gate.markerIgnores``. So only the resources in ``needs`` count as
+    devices.
+    """
+    return is_spared(pod, ignored=tuple(pod.effective_limits.keys() - needs))

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n)numaplace/adapters/kubelet/api/pods.proto\x12\x08v1alpha1\"\x11\n\x0fListPodsRequest\" \n\x10ListPodsResponse\x12\x0c\n\x04pods\x18\x01 \x03(\x0c\"s\n\x03Pod\x12&\n\x08metadata\x18\x01 \x01(\x0b\x32\x14.v1alpha1.ObjectMeta\x12\x1f\n\x04spec\x18\x02 \x01(\x0b\x32\x11.v1alpha1.PodSpec\x12#\n\x06status\x18\x03 \x01(\x0b\x32\x13.v1alpha1.PodStatus\"\xa6\x02\n\tPodStatus\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x35\n\x12\x63ontainer_statuses\x18\x08 \x03(\x0b\x32\x19.v1alpha1.ContainerStatus\x12:\n\x17init_container_statuses\x18\n \x03(\x0b\x32\x19.v1alpha1.ContainerStatus\x12H\n\x13\x61llocated_resources\x18\x13 \x03(\x0b\x32+.v1alpha1.PodStatus.AllocatedResourcesEntry\x1aM\n\x17\x41llocatedResourcesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\xbe\x01\n\x0f\x43ontainerStatus\x12\x0c\n\x04name\x18\x01 \x01(\t\x12N\n\x13\x61llocated_resources\x18\n \x03(\x0b\x32\x31.v1alpha1.ContainerStatus.AllocatedResourcesEntry\x1aM\n\x17\x41llocatedResourcesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\xeb\x02\n\nObjectMeta\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x05 \x01(\t\x12*\n\x12\x63reation_timestamp\x18\x08 \x01(\x0b\x32\x0e.v1alpha1.Time\x12\x30\n\x06labels\x18\x0b \x03(\x0b\x32 .v1alpha1.ObjectMeta.LabelsEntry\x12:\n\x0b\x61nnotations\x18\x0c \x03(\x0b\x32%.v1alpha1.ObjectMeta.AnnotationsEntry\x12\x32\n\x10owner_references\x18\r \x03(\x0b\x32\x18.v1alpha1.OwnerReference\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a\x32\n\x10\x41nnotationsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"2\n\x0eOwnerReference\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x12\n\ncontroller\x18\x06 \x01(\x08\"\x17\n\x04Time\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"\xee\x02\n\x07PodSpec\x12\'\n\ncontainers\x18\x02 \x03(\x0b\x32\x13.v1alpha1.Container\x12\x16\n\x0erestart_policy\x18\x03 \x01(\t\x12\x14\n\x0chost_network\x18\x0b \x01(\x08\x12,\n\x0finit_containers\x18\x14 \x03(\x0b\x32\x13.v1alpha1.Container\x12\x31\n\x08overhead\x18  \x03(\x0b\x32\x1f.v1alpha1.PodSpec.OverheadEntry\x12\x33\n\x0fresource_claims\x18\' \x03(\x0b\x32\x1a.v1alpha1.PodResourceClaim\x12\x31\n\tresources\x18( \x01(\x0b\x32\x1e.v1alpha1.ResourceRequirements\x1a\x43\n\rOverheadEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\x12\n\x10PodResourceClaim\"\x99\x01\n\tContainer\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x31\n\tresources\x18\x08 \x01(\x0b\x32\x1e.v1alpha1.ResourceRequirements\x12\x33\n\x10security_context\x18\x0f \x01(\x0b\x32\x19.v1alpha1.SecurityContext\x12\x16\n\x0erestart_policy\x18\x18 \x01(\t\"%\n\x0fSecurityContext\x12\x12\n\nprivileged\x18\x02 \x01(\x08\"\x9a\x02\n\x14ResourceRequirements\x12:\n\x06limits\x18\x01 \x03(\x0b\x32*.v1alpha1.ResourceRequirements.LimitsEntry\x12>\n\x08requests\x18\x02 \x03(\x0b\x32,.v1alpha1.ResourceRequirements.RequestsEntry\x1a\x41\n\x0bLimitsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\x1a\x43\n\rRequestsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\x1a\n\x08Quantity\x12\x0e\n\x06string\x18\x01 \x01(\t2K\n\x04Pods\x12\x43\n\x08ListPods\x12\x19.v1alpha1.ListPodsRequest\x1a\x1a.v1alpha1.ListPodsResponse\"\x00\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n)numaplace/adapters/kubelet/api/pods.proto\x12\x08v1alpha1\"\x11\n\x0fListPodsRequest\" \n\x10ListPodsResponse\x12\x0c\n\x04pods\x18\x01 \x03(\x0c\"s\n\x03Pod\x12&\n\x08metadata\x18\x01 \x01(\x0b\x32\x14.v1alpha1.ObjectMeta\x12\x1f\n\x04spec\x18\x02 \x01(\x0b\x32\x11.v1alpha1.PodSpec\x12#\n\x06status\x18\x03 \x01(\x0b\x32\x13.v1alpha1.PodStatus\"\xa6\x02\n\tPodStatus\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x35\n\x12\x63ontainer_statuses\x18\x08 \x03(\x0b\x32\x19.v1alpha1.ContainerStatus\x12:\n\x17init_container_statuses\x18\n \x03(\x0b\x32\x19.v1alpha1.ContainerStatus\x12H\n\x13\x61llocated_resources\x18\x13 \x03(\x0b\x32+.v1alpha1.PodStatus.AllocatedResourcesEntry\x1aM\n\x17\x41llocatedResourcesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\xbe\x01\n\x0f\x43ontainerStatus\x12\x0c\n\x04name\x18\x01 \x01(\t\x12N\n\x13\x61llocated_resources\x18\n \x03(\x0b\x32\x31.v1alpha1.ContainerStatus.AllocatedResourcesEntry\x1aM\n\x17\x41llocatedResourcesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\xeb\x02\n\nObjectMeta\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x05 \x01(\t\x12*\n\x12\x63reation_timestamp\x18\x08 \x01(\x0b\x32\x0e.v1alpha1.Time\x12\x30\n\x06labels\x18\x0b \x03(\x0b\x32 .v1alpha1.ObjectMeta.LabelsEntry\x12:\n\x0b\x61nnotations\x18\x0c \x03(\x0b\x32%.v1alpha1.ObjectMeta.AnnotationsEntry\x12\x32\n\x10owner_references\x18\r \x03(\x0b\x32\x18.v1alpha1.OwnerReference\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a\x32\n\x10\x41nnotationsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"2\n\x0eOwnerReference\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x12\n\ncontroller\x18\x06 \x01(\x08\"\x17\n\x04Time\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"\x91\x03\n\x07PodSpec\x12!\n\x07volumes\x18\x01 \x03(\x0b\x32\x10.v1alpha1.Volume\x12\'\n\ncontainers\x18\x02 \x03(\x0b\x32\x13.v1alpha1.Container\x12\x16\n\x0erestart_policy\x18\x03 \x01(\t\x12\x14\n\x0chost_network\x18\x0b \x01(\x08\x12,\n\x0finit_containers\x18\x14 \x03(\x0b\x32\x13.v1alpha1.Container\x12\x31\n\x08overhead\x18  \x03(\x0b\x32\x1f.v1alpha1.PodSpec.OverheadEntry\x12\x33\n\x0fresource_claims\x18\' \x03(\x0b\x32\x1a.v1alpha1.PodResourceClaim\x12\x31\n\tresources\x18( \x01(\x0b\x32\x1e.v1alpha1.ResourceRequirements\x1a\x43\n\rOverheadEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"E\n\x06Volume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12-\n\rvolume_source\x18\x02 \x01(\x0b\x32\x16.v1alpha1.VolumeSource\"\xc3\x01\n\x0cVolumeSource\x12\x31\n\tempty_dir\x18\x02 \x01(\x0b\x32\x1e.v1alpha1.EmptyDirVolumeSource\x12L\n\x17persistent_volume_claim\x18\n \x01(\x0b\x32+.v1alpha1.PersistentVolumeClaimVolumeSource\x12\x32\n\tephemeral\x18\x1d \x01(\x0b\x32\x1f.v1alpha1.EphemeralVolumeSource\"&\n\x14\x45mptyDirVolumeSource\x12\x0e\n\x06medium\x18\x01 \x01(\t\"6\n!PersistentVolumeClaimVolumeSource\x12\x11\n\tread_only\x18\x02 \x01(\x08\"\x17\n\x15\x45phemeralVolumeSource\"\x12\n\x10PodResourceClaim\"\x99\x01\n\tContainer\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x31\n\tresources\x18\x08 \x01(\x0b\x32\x1e.v1alpha1.ResourceRequirements\x12\x33\n\x10security_context\x18\x0f \x01(\x0b\x32\x19.v1alpha1.SecurityContext\x12\x16\n\x0erestart_policy\x18\x18 \x01(\t\"%\n\x0fSecurityContext\x12\x12\n\nprivileged\x18\x02 \x01(\x08\"\x9a\x02\n\x14ResourceRequirements\x12:\n\x06limits\x18\x01 \x03(\x0b\x32*.v1alpha1.ResourceRequirements.LimitsEntry\x12>\n\x08requests\x18\x02 \x03(\x0b\x32,.v1alpha1.ResourceRequirements.RequestsEntry\x1a\x41\n\x0bLimitsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\x1a\x43\n\rRequestsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12!\n\x05value\x18\x02 \x01(\x0b\x32\x12.v1alpha1.Quantity:\x02\x38\x01\"\x1a\n\x08Quantity\x12\x0e\n\x06string\x18\x01 \x01(\t2K\n\x04Pods\x12\x43\n\x08ListPods\x12\x19.v1alpha1.ListPodsRequest\x1a\x1a.v1alpha1.ListPodsResponse\"\x00\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -70,23 +70,33 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TIME']._serialized_start=1133
   _globals['_TIME']._serialized_end=1156
   _globals['_PODSPEC']._serialized_start=1159
-  _globals['_PODSPEC']._serialized_end=1525
-  _globals['_PODSPEC_OVERHEADENTRY']._serialized_start=1458
-  _globals['_PODSPEC_OVERHEADENTRY']._serialized_end=1525
-  _globals['_PODRESOURCECLAIM']._serialized_start=1527
-  _globals['_PODRESOURCECLAIM']._serialized_end=1545
-  _globals['_CONTAINER']._serialized_start=1548
-  _globals['_CONTAINER']._serialized_end=1701
-  _globals['_SECURITYCONTEXT']._serialized_start=1703
-  _globals['_SECURITYCONTEXT']._serialized_end=1740
-  _globals['_RESOURCEREQUIREMENTS']._serialized_start=1743
-  _globals['_RESOURCEREQUIREMENTS']._serialized_end=2025
-  _globals['_RESOURCEREQUIREMENTS_LIMITSENTRY']._serialized_start=1891
-  _globals['_RESOURCEREQUIREMENTS_LIMITSENTRY']._serialized_end=1956
-  _globals['_RESOURCEREQUIREMENTS_REQUESTSENTRY']._serialized_start=1958
-  _globals['_RESOURCEREQUIREMENTS_REQUESTSENTRY']._serialized_end=2025
-  _globals['_QUANTITY']._serialized_start=2027
-  _globals['_QUANTITY']._serialized_end=2053
-  _globals['_PODS']._serialized_start=2055
-  _globals['_PODS']._serialized_end=2130
+  _globals['_PODSPEC']._serialized_end=1560
+  _globals['_PODSPEC_OVERHEADENTRY']._serialized_start=1493
+  _globals['_PODSPEC_OVERHEADENTRY']._serialized_end=1560
+  _globals['_VOLUME']._serialized_start=1562
+  _globals['_VOLUME']._serialized_end=1631
+  _globals['_VOLUMESOURCE']._serialized_start=1634
+  _globals['_VOLUMESOURCE']._serialized_end=1829
+  _globals['_EMPTYDIRVOLUMESOURCE']._serialized_start=1831
+  _globals['_EMPTYDIRVOLUMESOURCE']._serialized_end=1869
+  _globals['_PERSISTENTVOLUMECLAIMVOLUMESOURCE']._serialized_start=1871
+  _globals['_PERSISTENTVOLUMECLAIMVOLUMESOURCE']._serialized_end=1925
+  _globals['_EPHEMERALVOLUMESOURCE']._serialized_start=1927
+  _globals['_EPHEMERALVOLUMESOURCE']._serialized_end=1950
+  _globals['_PODRESOURCECLAIM']._serialized_start=1952
+  _globals['_PODRESOURCECLAIM']._serialized_end=1970
+  _globals['_CONTAINER']._serialized_start=1973
+  _globals['_CONTAINER']._serialized_end=2126
+  _globals['_SECURITYCONTEXT']._serialized_start=2128
+  _globals['_SECURITYCONTEXT']._serialized_end=2165
+  _globals['_RESOURCEREQUIREMENTS']._serialized_start=2168
+  _globals['_RESOURCEREQUIREMENTS']._serialized_end=2450
+  _globals['_RESOURCEREQUIREMENTS_LIMITSENTRY']._serialized_start=2316
+  _globals['_RESOURCEREQUIREMENTS_LIMITSENTRY']._serialized_end=2381
+  _globals['_RESOURCEREQUIREMENTS_REQUESTSENTRY']._serialized_start=2383
+  _globals['_RESOURCEREQUIREMENTS_REQUESTSENTRY']._serialized_end=2450
+  _globals['_QUANTITY']._serialized_start=2452
+  _globals['_QUANTITY']._serialized_end=2478
+  _globals['_PODS']._serialized_start=2480
+  _globals['_PODS']._serialized_end=2555
 # @@protoc_insertion_point(module_scope)

@@ -6,16 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from numaplace.core.model.volumes import INTERCHANGEABLE_KINDS
 from numaplace.core.scheduling.batch import is_in_gang
 from numaplace.core.scheduling.drain.cluster import CORDON, Cluster, ClusterPod, Owner
 from numaplace.core.scheduling.drain.selectors import exact_selector, matches
-
-_MOVABLE_KINDS = ("ReplicaSet", "ReplicationController")
-"""The kinds of controller whose pods are interchangeable.
-
-StatefulSet is not among them, because its pod may have a local volume, or belong to a *gang*: a set of pods
-that work only while all of them run.
-"""
+from numaplace.core.scheduling.recreation import comes_back
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,8 +75,12 @@ def _selected_group(
 
 def _reasons_to_spare(cluster: Cluster, owner: Owner, *, pods: Sequence[ClusterPod]) -> Iterator[str]:
     first, replicas = pods[0], cluster.replicas[owner]
-    if owner.kind not in _MOVABLE_KINDS:
+    # A StatefulSet's pod may have a local volume, or belong to a *gang*: a set of pods that work only while
+    # all of them run.
+    if owner.kind not in INTERCHANGEABLE_KINDS:
         yield f"is not a replica that can move: its controller has the kind {owner.kind}"
+    elif not comes_back(owner.kind, restart_policy=None, labels=first.labels, loses_data=False):
+        yield "is a node of Ray or Slurm, whose work would be lost"
     if is_in_gang(first.labels, has_subdomain=False):
         yield "belongs to a gang, whose pods work only together"
     if len(replicas) == 1:
