@@ -55,7 +55,7 @@ def test_a_card_without_vfs_is_offered_where_a_selector_names_it(host: Any, sour
     """SR-IOV device plugin #195, #302: its selectors take any network function."""
     host.default_route("eno1")
     host.pf(PF, "ens1f0", numa=1, vfs=0)
-    looking = source("sriov", pf_names=("ens1f0",))
+    looking = source("sriov", pf_names=("ens1f0",), whole_cards=True)
     (device,) = looking.scan().devices
     assert (device.id, device.nodes, device.group) == (PF, (1,), PF)
     vfs = host.pf(PF, "ens1f0", numa=1, vfs=2)
@@ -79,8 +79,13 @@ STORAGE = "0000:af:00.0"
         ({"vendors": ["8086"], "whole_cards": True}, True, True),
         ({"whole_cards": True}, True, True),
         ({"pci_addresses": ["0000:3b:02.0", STORAGE]}, True, True),
-        ({"any_of": [{"vendors": ["8086"]}, {"pf_names": ["ens9"]}]}, True, True),
-        ({"pf_names": ["ens9"]}, False, True),
+        ({"any_of": [{"vendors": ["8086"]}, {"devices": ["1572"]}]}, True, True),
+        ({"any_of": [{"vendors": ["8086"]}, {"pf_names": ["ens9"]}]}, True, False),
+        ({"pf_names": ["ens9"]}, False, False),
+        ({"root_devices": [STORAGE]}, False, False),
+        ({"pf_names": ["ens9"], "drivers": ["i40e", "iavf"]}, False, False),
+        ({"root_devices": [STORAGE], "devices": ["1572", "154c"]}, False, False),
+        ({"pf_names": ["ens9"], "whole_cards": True}, False, True),
         ({"devices": ["1572"]}, False, True),
         ({"drivers": ["i40e"]}, False, True),
         ({"pf_names": ["ens9"], "whole_cards": False}, False, False),
@@ -96,10 +101,13 @@ def test_selectors_that_match_vfs_offer_whole_cards_only_on_request(selectors, v
     assert offered(source("sriov", **selectors).scan()) == [vf] * vfs + [STORAGE] * whole
 
 
-def test_a_vendor_alone_selects_no_card_whose_vfs_are_still_to_be_created(host, source):
+@pytest.mark.parametrize(
+    "selectors", [{"vendors": ["8086"]}, {"pf_names": ["ens1f0"]}, {"drivers": ["mlx5_core"]}], ids=str
+)
+def test_no_card_is_offered_whose_vfs_are_still_to_be_created(selectors, host, source):
     host.default_route("eno1")
-    host.pf(PF, "ens1f0", vfs=0)
-    scan = source("sriov", vendors=["8086"]).scan()
+    host.pf(PF, "ens1f0", vfs=0, driver="mlx5_core")
+    scan = source("sriov", **selectors).scan()
     assert offered(scan) == []
     assert "wholeCards: true" in reason(scan, PF)
 
@@ -118,10 +126,10 @@ def test_no_whole_card_is_offered_while_the_vfs_of_another_are_recreated(host, s
 def test_a_pf_that_is_offered_whole_without_the_key_gets_a_warning(host, source):
     host.default_route("eno1")
     host.pf(PF, "ens1f0", vfs=0)
-    [warning] = source("sriov", pf_names=["ens1f0"]).scan().warnings
+    [warning] = source("sriov", drivers=["i40e"]).scan().warnings
     assert PF in warning
     assert "wholeCards" in warning
-    assert source("sriov", pf_names=["ens1f0"], whole_cards=True).scan().warnings == ()
+    assert source("sriov", drivers=["i40e"], whole_cards=True).scan().warnings == ()
 
 
 def test_a_card_is_not_offered_while_its_vfs_are_made_anew(host: Any, source: Any) -> None:
