@@ -130,18 +130,14 @@ def test_environment_and_device_nodes_reach_the_runtime(site: EquippedNode, pack
     assert sum(path.startswith("/dev/dri/renderD") for path in given.devices) == 1
 
 
-@pytest.mark.parametrize(
-    ("daemon", "expected"), [("most-allocated", 1), ("least-allocated", 2)], indirect=["daemon"]
-)
-def test_vfs_are_packed_on_one_port_or_spread_for_a_bond(
-    site: EquippedNode, daemon: Daemon, expected: int
-) -> None:
+@pytest.mark.parametrize("daemon", ["most-allocated", "least-allocated"], indirect=True)
+def test_the_vfs_of_a_bond_are_on_two_ports(site: EquippedNode, daemon: Daemon) -> None:
     # The PCI addresses of the two ports' VFs interleave: neighbours belong to different ports.
     pods = [Pod.of(unique("port"), {VF: 2}) for _ in range(4)]
     run_one_by_one(site.node, pods)
     placed = site.placement()
     ports = [{site.hardware.port_of[vf] for vf in placed.ids(pod.name, VF)} for pod in pods]
-    assert all(len(one) == expected for one in ports)
+    assert all(len(one) == 2 for one in ports)
 
 
 def test_weights_make_one_resource_decide(site: EquippedNode, report: Report) -> None:

@@ -94,10 +94,17 @@ def test_devices(server, numa_nodes, pods, expected):
 
 
 @pytest.mark.parametrize("mode", [{}, EXCLUSIVE], ids=["devices only", "with exclusive CPUs"])
-def test_spread_pods_get_both_ports_for_their_bond(server, mode):
-    placement = {"strategy": "least-allocated", **mode}
-    found = server.run(["Nn", "Nn"], *[{"N": 2, "cpu": 1}] * 4, placement=placement, vfs=4)
-    assert sorted(map(got, found)) == ["N0 N1", "N0 N1", "N2 N3", "N2 N3"]
+@pytest.mark.parametrize("strategy", ["most-allocated", "least-allocated"])
+def test_pods_get_both_ports_for_their_bond(server, mode, strategy):
+    placement = {"strategy": strategy, **mode}
+    found = server.run(["Nn", "Nn"], *[{"N": 2, "cpu": 1}] * 8, placement=placement, vfs=4)
+    assert sorted(map(got, found)) == ["N0 N1"] * 4 + ["N2 N3"] * 4
+
+
+def test_a_packed_bond_leaves_a_numa_node_with_one_port_left(server):
+    pods = [{"N": 1}] * 4 + [{"N": 2}]
+    *singles, bond = server.run(["Nn", "Nn"], *pods, placement={"strategy": "most-allocated"}, vfs=4)
+    assert (set(map(got, singles)), got(bond)) == ({"N0"}, "N2 N3")
 
 
 def test_a_gpu_with_a_nic_leaves_the_larger_switch_whole(server):

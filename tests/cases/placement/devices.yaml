@@ -91,13 +91,13 @@
   must_include: [a2]
   size: 2
   expect: [a2, b1]
-- id: packed-vfs-stay-on-one-port
+- id: a-packed-bond-takes-distinct-ports
   resource: intel.com/sriov
   strategy: most-allocated
   groups: {a: [a1, a2, a3], b: [b1, b2, b3], c: [c1, c2, c3]}
   free: [a1, a2, b1, b2]
   size: 2
-  expect: [a1, a2]
+  expect: [a1, b1]
 - id: spread-partitions-stay-on-one-gpu
   resource: amd.com/gpu
   strategy: least-allocated

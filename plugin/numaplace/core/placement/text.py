@@ -31,6 +31,7 @@ BEST_MASK = {
     Near.FREE_PARTNERS: "{} has the best match with free devices that the container also needs",
     Near.LINKED_GPUS: "{} keeps the most linked GPUs together",
     Near.CPUS: "{} has the most free CPUs for the container",
+    Near.DISTINCT_PORTS: "{} has free VFs on the most ports",
 }
 """The sentences that ``why`` uses if the devices' PCI positions decided the choice of NUMA nodes.
 
