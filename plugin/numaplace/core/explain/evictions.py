@@ -15,7 +15,7 @@ from math import comb
 from numaplace.core.explain.shared_devices import merged_sharers, without_repeats
 from numaplace.core.model.mask import is_subset, mask_of, width
 from numaplace.core.model.names import Amounts, PodKey, ResourceName, is_memory
-from numaplace.core.model.podresources import ContainerUse, PodUse
+from numaplace.core.model.podresources import ContainerUse
 from numaplace.core.state.snapshot import Held, Snapshot
 
 MAX_MASKS = 64
@@ -66,15 +66,16 @@ def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodK
     )
     now, members = merged_sharers(replace(now, pods=tuple(holding)))
     capacity = {name: now.usage(name, now.topology.mask).allocatable for name in now.tallies}
-    # Pods that share a device must be evicted together, so they were merged into one pod above. Give each
-    # merged pod a higher weight than any single pod can have.
-    weights = {
-        pod.key: _weight(now, pod, capacity) + (len(members[pod.key]) - 1) * len(capacity) for pod in now.pods
-    }
-    freed: dict[PodKey, list[Held]] = {pod.key: [] for pod in now.pods}
+    freed: dict[PodKey, list[Held]] = {}
+    weights: dict[PodKey, float] = {}
     for pod in now.pods:
-        for container in pod.containers:
-            freed[pod.key] += now.held(_healthy_part(now, container))
+        held = _summed(now, pod.containers)
+        healthy = tuple(_healthy_part(now, container) for container in pod.containers)
+        freed[pod.key] = held if healthy == pod.containers else _summed(now, healthy)
+        # The weight is the pod's share of the node, summed over the resources. Pods that share a device must
+        # be evicted together, so they were merged into one pod above, which weighs more than any single pod.
+        share = sum([amount / (capacity.get(name) or 1) for name, _, amount in held])
+        weights[pod.key] = share + (len(members[pod.key]) - 1) * len(capacity)
     found = {}
     for places in _places(now, total, spread=spread):
         leaving = _pods_to_evict(now, total, places, freed=freed, weights=weights)
@@ -182,13 +183,13 @@ def _healthy_part(now: Snapshot, container: ContainerUse) -> ContainerUse:
     return replace(container, devices=tuple(blocks))
 
 
-def _weight(now: Snapshot, pod: PodUse, capacity: Amounts) -> float:
-    """Return the share of the node's ``capacity`` that a pod has, summed over the resources."""
-    return sum(
-        amount / (capacity.get(name) or 1)
-        for container in pod.containers
-        for name, _, amount in now.held(container)
-    )
+def _summed(now: Snapshot, containers: Iterable[ContainerUse]) -> list[Held]:
+    """Return what the containers hold, with one entry for each resource and set of NUMA nodes."""
+    sums: dict[tuple[ResourceName, int], int] = {}
+    for container in containers:
+        for name, mask, amount in now.held(container):
+            sums[name, mask] = sums.get((name, mask), 0) + amount
+    return [(name, mask, amount) for (name, mask), amount in sums.items()]
 
 
 def fewest(holders: Iterable[Holder], lacking: Amounts) -> tuple[PodKey, ...] | None:
