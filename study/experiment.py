@@ -64,14 +64,6 @@ def run_long(worlds: Iterable[World], effort: Effort, progress: Progress | None 
     return [Result(world, load, values) for (world, load, _), values in zip(cases, played, strict=True)]
 
 
-def run_again(
-    cases: Sequence[Case], effort: Effort, *, times: int, progress: Progress | None = None
-) -> list[tuple[tuple[Values, ...], ...]]:
-    """Play ``times`` as many other long traces; ``values[arm][seed]`` by case."""
-    seeds = range(effort.seeds, effort.seeds * (1 + times))
-    return _play_cases(cases, effort, seeds, progress=progress)
-
-
 def _play_cases(
     cases: Sequence[Case], effort: Effort, seeds: Sequence[int], *, progress: Progress | None
 ) -> list[tuple[tuple[Values, ...], ...]]:

@@ -10,9 +10,7 @@ from tabulate import tabulate
 
 from study.experiment import Effort, Result, ShortResult
 from study.measures import MEASURES, Measure
-from study.second_look import SecondLook
 from study.stats import Estimate
-from study.steering import SHOWN, Compared
 from study.summary import Row, ShortRow, Table, short_rows, tables_of
 
 NOTE = (
@@ -22,26 +20,10 @@ NOTE = (
 LEFT = frozenset({"", "Node, load", "Policy", "Strategy", "Measure"})
 """The columns of words."""
 
-STEERING_NOTE = (
-    "Random choice (policy none) / stock kubelet / steering on it / KEP-6007 in it. ↑ and ↓: against the "
-    "stock\nkubelet. Optimum: the most that can be aligned. The last column: aligned, steering minus stock; "
-    "off: nothing\nis withheld, for the jobs are of several sizes; a difference is then that of "
-    "GetPreferredAllocation."
-)
-
-
-SECOND_NOTE = (
-    "Rows in which steering (auto) looks worse than the stock kubelet: lower in admitted or aligned, or, if "
-    "it\nspreads, higher in imbalance. Of so many comparisons some look so by chance: hence other traces, "
-    "{traces} for\neach."
-)
-
 
 def as_text(
     results: Sequence[Result],
     short: Sequence[ShortResult],
-    compared: Sequence[Compared],
-    looks: Sequence[SecondLook],
     *,
     effort: Effort,
     markdown: bool,
@@ -57,13 +39,6 @@ def as_text(
     for one in short:
         parts.append(_title(one.world.title, one.load, markdown=markdown))
         parts.append(_short_table(list(short_rows(one)), style))
-    parts.append(_heading("Steering a stock kubelet", markdown=markdown))
-    parts.append(STEERING_NOTE)
-    parts.append(_steering_table(compared, style))
-    if looks:
-        parts.append(_heading("A second look", markdown=markdown))
-        parts.append(SECOND_NOTE.format(traces=looks[0].traces))
-        parts.append(_second_table(looks, style))
     return "\n\n".join(parts)
 
 
@@ -129,49 +104,6 @@ def _short_table(rows: Sequence[ShortRow], style: str) -> str:
     return _render(cells, headings, style)
 
 
-def _steering_table(rows: Sequence[Compared], style: str) -> str:
-    headings = ["Node, load", "Policy", "Strategy", *(f"{key}" for key in SHOWN), "optimum", "steering"]
-    cells = [
-        [
-            *_case(row),
-            *(_side_by_side(row, key) for key in SHOWN),
-            "" if row.optimum is None else f"{row.optimum:.1f}",
-            _told(row),
-        ]
-        for row in rows
-    ]
-    return _render(cells, headings, style)
-
-
-def _second_table(looks: Sequence[SecondLook], style: str) -> str:
-    headings = ["Node, load", "Policy", "Strategy", "Measure", "first look", "second look"]
-    cells = [
-        [*_case(one.row), key, _signed(one.row.higher[key][0]), _signed(second)]
-        for one in looks
-        for key, second in one.differences.items()
-    ]
-    return _render(cells, headings, style)
-
-
-def _case(row: Compared) -> tuple[str, str, str]:
-    strategy = row.steering.name.removeprefix("steering ").replace("weights", f"`{row.world.weights}`")
-    return f"{row.world.name}, {row.load:.0%}", row.steering.policy, strategy
-
-
-def _told(row: Compared) -> str:
-    difference = row.higher["aligned"][0]
-    if not row.off:
-        return _signed(difference)
-    same = not difference.mean and not difference.half_width
-    return "off" if same else f"off, {_signed(difference)}"
-
-
-def _side_by_side(row: Compared, key: str) -> str:
-    random, stock, steering, kep = (f"{value:.1f}" for value in row.means[key])
-    mine, best = (_arrow(one) for one in row.higher[key])
-    return f"{random} / {stock} / {steering}{mine} / {kep}{best}"
-
-
 def _arrow(difference: Estimate) -> str:
     return "" if not difference.differs_from_zero else " ↑" if difference.mean > 0 else " ↓"
 
@@ -185,7 +117,6 @@ def _render(rows: Sequence[Sequence[str]], headings: Sequence[str], style: str) 
 def as_json(
     results: Sequence[Result],
     short: Sequence[ShortResult],
-    looks: Sequence[SecondLook],
     *,
     effort: Effort,
 ) -> str:
@@ -196,7 +127,6 @@ def as_json(
         "warmUp": effort.warm_up,
         "results": [entry for result in results for entry in _long_entries(result)],
         "short": [entry for one in short for entry in _short_entries(one)],
-        "secondLook": [entry for one in looks for entry in _second_entries(one)],
     }
     return json.dumps(document, indent=1)
 
@@ -229,20 +159,6 @@ def _short_entries(result: ShortResult) -> Iterator[dict[str, Any]]:
             "arm": row.name,
             "alignedOfOptimum": _estimate(row.of_optimum),
             "tracesPlacedPerfectly": _estimate(row.reached),
-        }
-
-
-def _second_entries(look: SecondLook) -> Iterator[dict[str, Any]]:
-    for key, second in look.differences.items():
-        yield {
-            "world": look.row.world.name,
-            "load": look.row.load,
-            "topologyManagerPolicy": look.row.steering.policy,
-            "arm": look.row.steering.name,
-            "measure": key,
-            "traces": look.traces,
-            "first": _estimate(look.row.higher[key][0]),
-            "second": _estimate(second),
         }
 
 

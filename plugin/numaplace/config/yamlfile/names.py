@@ -10,7 +10,7 @@ from typing import Any
 
 from numaplace.config.yamlfile.kinds import Kind, integer, matching
 from numaplace.core.model.mask import MAX_NODE
-from numaplace.core.model.names import CPU, MAX_DEVICE_ID_LENGTH, MEMORY, DeviceId, ResourceName
+from numaplace.core.model.names import MAX_DEVICE_ID_LENGTH, DeviceId, ResourceName
 from numaplace.core.model.ranges import parse_range
 
 _LABEL = "[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"
@@ -57,22 +57,6 @@ NAME_PATTERN = Kind(
     },
 )
 """A glob over extended resource names."""
-
-_HUGEPAGES = r"hugepages-[1-9][0-9]{0,9}[KMG]i"
-
-
-def _parse_requested_name(text: str) -> ResourceName:
-    if text in (CPU, MEMORY) or re.fullmatch(_HUGEPAGES, text):
-        return ResourceName(text)
-    return _parse_resource_name(text)
-
-
-REQUESTED_NAME = Kind(
-    "cpu, memory, hugepages-<size> and names of the form domain/name",
-    _parse_requested_name,
-    schema={"pattern": rf"^({CPU}|{MEMORY}|{_HUGEPAGES}|{_LABELS}/{_LOCAL_NAME.pattern})$"},
-)
-"""The name of a resource that a container may request, and that the kubelet allocates by NUMA node."""
 
 
 def _parse_device_id(text: str) -> DeviceId:

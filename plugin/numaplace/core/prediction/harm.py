@@ -13,7 +13,7 @@ from numaplace.core.model.names import ResourceName
 
 @dataclass(frozen=True, slots=True)
 class Prediction:
-    """The outcome of one Topology Manager decision, for a container or a pod (``Request.units``).
+    """The outcome of one Topology Manager decision, for a container or a pod.
 
     ``reason`` is the kubelet's reason for a rejection. ``mask`` is the NUMA affinity as a bit mask, if there
     is an affinity. ``preferred`` says that the mask has as few NUMA nodes as the hardware allows. ``aligned``
@@ -58,8 +58,6 @@ def harm(outcome: Prediction, *, instead_of: Prediction) -> Harm | None:
         return Harm.WIDER
     if before.preferred and not outcome.preferred:
         return Harm.NOT_PREFERRED
-    if outcome.aligned is before.aligned:
-        return None
     if any(outcome.aligned.get(resource, 0) < amount for resource, amount in before.aligned.items()):
         return Harm.LESS_ALIGNED
     return None

@@ -15,9 +15,10 @@ from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import MARKER, DeviceId, PodKey, ResourceName
 from numaplace.core.model.pod import Container, ContainerKind, Pod
+from numaplace.core.model.podresources import amounts_in
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import managed_part
-from numaplace.core.prediction.request import Request, is_compute, seen_requests
+from numaplace.core.prediction.request import Request, is_compute
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.options import PolicyName
 
@@ -31,7 +32,7 @@ def is_admitted(pod: Pod, node: KubeletModel, snapshot: Snapshot) -> bool:
     """Return whether PodResources shows all resources that the pod's app containers and sidecars request."""
     listed = [use for use in snapshot.pods if use.key == pod.key]
     long_running = (one for one in pod.in_order if one.kind is not ContainerKind.INIT)
-    held = Counter(next((request.total for request in seen_requests(listed)), {}))
+    held = sum((amounts_in(one) for use in listed[:1] for one in use.containers), Counter[ResourceName]())
     return bool(listed) and held >= _managed(pod, long_running, node, snapshot)
 
 

@@ -1,8 +1,7 @@
-"""Conditions that rule out steering from the start, with or without the binding gate.
+"""Conditions that rule out steering from the start.
 
 *Steering* publishes some free devices without topology, so that the kubelet picks the NUMA node that the
-strategy prefers (``core.steering``). The *binding gate* is the webhook that announces each pod before it is
-bound.
+strategy prefers (``core.steering``).
 """
 
 from __future__ import annotations
