@@ -15,7 +15,7 @@ bin=$scratch/venv/bin
 "$uv" pip install --quiet --python "$bin/python" -r "$scratch/lowest.txt" "$scratch"/*.whl
 
 "$bin/numaplace" demo >/dev/null
-for example in "$scratch"/venv/share/numaplace/examples/*.yaml; do "$bin/numaplace" simulate "$example" >/dev/null; done
+for example in "$scratch"/venv/share/numaplace/docs/examples/scenario*.yaml; do "$bin/numaplace" simulate "$example" >/dev/null; done
 "$bin/kubectl-numaplace" version --client
 
 "$uv" pip install --quiet --python "$bin/python" -c "$scratch/lowest.txt" \

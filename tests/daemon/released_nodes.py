@@ -6,19 +6,22 @@ import asyncio
 import io
 import json
 from dataclasses import replace
+from pathlib import Path
 
 from cluster_site import env_of
-from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, http_anywhere, pod, until
+from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, pod, until
 from doubles.apiserver import FakeApiServer
 from doubles.runtime import FakeRuntime
+from gated_site import gated, steered_turn
 from in_memory import short_folder
 from nri_site import PATIENT_RUNTIME, Node
+from numaplace.adapters.kubelet.constants import OWN_DIRECTORY as OWN_FILES
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.core.pinning.annotation import ANNOTATION
 from personas import Persona
 from personas.vendors import AMD, SQUAT
-from steering_site import hidden, placed, quiet, steered, steering_site
+from steering_site import steering_site
 
 OWN_DIRECTORY = "/var/lib/numaplace"
 FLEET = ("nodes", "report", f"fit {GPU}=4")
@@ -51,7 +54,7 @@ async def outputs(served, site, paths):
 async def exclusive_node(root, stored=None):
     """NRI, the relay and NodeResourceTopology are on; the last pod is misaligned.
 
-    The relay's file and the containers' annotations are saved in the directory ``stored``.
+    The daemon's own files and the containers' annotations are saved in the directory ``stored``.
     """
     site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
     node, api = Node(site, FakeRuntime(root / "nri.sock", PATIENT_RUNTIME)), FakeApiServer()
@@ -80,6 +83,7 @@ async def exclusive_node(root, stored=None):
             await until(lambda: served.count("numaplace_node_resource_topology_writes_total"))
             await until(lambda: served.relay.parked)
             if stored is not None:
+                _save_own_files(site, stored)
                 relay_file = parent / "relay.json"
                 await until(relay_file.exists)
                 (stored / "relay.json").write_text(relay_file.read_text().replace(str(parent), OWN_DIRECTORY))
@@ -90,12 +94,19 @@ async def exclusive_node(root, stored=None):
 
 
 async def steered_node(root):
+    """A turn is open."""
     site = steering_site(root)
-    async with site.kubelet, steered(site, http=http_anywhere()) as served:
-        await placed(site, "first", {GPU: 1})
-        await quiet(served)
-        await until(lambda: hidden(site, GPU))
+    async with gated(site) as served:
+        await steered_turn(site, served)
         return await outputs(served, site, ("/state", "/steering", "/topology"))
+
+
+def _save_own_files(site, stored):
+    """Save the files in the kubelet's directory, without the sockets."""
+    own = site.kubelet.device_plugins_dir / OWN_FILES
+    for file in filter(Path.is_file, own.rglob("*")):
+        (copy := stored / OWN_FILES / file.relative_to(own)).parent.mkdir(parents=True, exist_ok=True)
+        copy.write_bytes(file.read_bytes())
 
 
 SCENARIOS = {"exclusive_node": exclusive_node, "steered_node": steered_node}
