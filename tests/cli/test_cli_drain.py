@@ -88,6 +88,7 @@ def test_two_replicas_are_preferred_to_one_job(run, fit):
         ({"kind": "DaemonSet"}, "is not a replica"),
         ({"kind": "StatefulSet"}, "is not a replica that can move"),
         ({"kind": "CloneSet"}, "is not a replica that can move"),
+        ({"labels": {"ray.io/node-type": "head", "ray.io/serve": "true"}}, "is a node of Ray"),
         ({"kind": None}, "has no controller"),
         ({"ready": "False"}, "has no ready replica on another node"),
         (TERMINATING, "is still terminating"),

@@ -8,9 +8,12 @@ import json
 import pytest
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
+from numaplace.core.model.marker import SPARED
 from numaplace.core.model.names import MARKER
 from numaplace.simulate.scenario.manifests import parse_manifests
+from numaplace.simulate.scenario.marker import marked
 from opt_out_values import OPT_OUT_VALUES
+from pod_volumes import DATA, MARKED
 from telco_scenarios import ALIGNING, STATIC_MEMORY, VF, scenario
 
 LABEL = "numaplace.io/inject-marker"
@@ -186,3 +189,27 @@ def test_the_short_form_has_the_note_for_an_annotation(run):
 def test_the_short_form_has_the_label_too(run, value, expected):
     pod = {"metadata": {"labels": {LABEL: value}}, "containers": [{"name": "main", **CPUS}]}
     assert homes(run(namespace(), steps=[{"create": {"name": name, **pod}} for name in "ab"])) == expected
+
+
+def test_a_labelled_namespace_spares_a_pods_only_data(run):
+    databases = workloads(CPUS, kind="StatefulSet", volumes=[DATA])
+    spared = run(namespace(), *databases)
+    (note,) = spared["notes"]
+    assert homes(spared) == UNSTEERED
+    assert (SPARED in note, f"add {MARKER}: 1" in note, "add the Namespace" in note) == (True, True, False)
+
+    claims = {"volumeClaimTemplates": [{"metadata": {"name": "claim"}}]}
+    for steered in (
+        workloads(CPUS | {MARKER: 1}, kind="StatefulSet", volumes=[DATA]),
+        [one | {"spec": one["spec"] | claims} for one in databases],
+        workloads(CPUS, kind="Deployment", volumes=[DATA]),
+    ):
+        found = run(namespace(), *steered)
+        assert (homes(found), found["notes"]) == (SPREAD, [])
+
+
+@pytest.mark.parametrize("title", MARKED)
+def test_a_manifests_volumes_count_as_in_a_cluster(title):
+    pod, is_marked = MARKED[title]
+    (workload,) = parse_manifests(json.dumps(pod), source="pod.json").workloads
+    assert (MARKER in marked(workload.pod).containers[0].limits) is is_marked

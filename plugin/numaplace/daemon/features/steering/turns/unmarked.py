@@ -15,7 +15,7 @@ from numaplace.core.model.pod import Pod
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.steering.decision import Reason
 from numaplace.core.steering.remedies import marker_remedy
-from numaplace.core.steering.unmarked import MarkerNeeds, is_injected
+from numaplace.core.steering.unmarked import MarkerNeeds, is_injected, lacks_it_for_its_data
 from numaplace.daemon.features.steering.context import SteeringContext
 
 
@@ -35,18 +35,18 @@ class Unmarked:
 
     def running(self) -> tuple[UnsteeredPods, ...]:
         """Return the running pods that lack the marker, grouped by their remedy."""
-        groups: defaultdict[bool, list[str]] = defaultdict(list)
+        groups: defaultdict[tuple[bool, bool], list[str]] = defaultdict(list)
         for pod in self._pods():
             if needs := self.needs_of(pod):
-                groups[is_injected(needs)].append("/".join(pod.key))
+                groups[is_injected(needs), lacks_it_for_its_data(pod, needs)].append("/".join(pod.key))
         return tuple(
             UnsteeredPods(
                 Reason.NOTHING_STEERABLE.value,
                 f"{MARKER} is missing" if injected else f"pinned memory needs {MARKER} too",
                 tuple(sorted(names)),
-                marker_remedy(is_served=self._is_served, is_injected=injected),
+                marker_remedy(is_served=self._is_served, is_injected=injected, is_spared=spared),
             )
-            for injected, names in sorted(groups.items(), reverse=True)
+            for (injected, spared), names in sorted(groups.items(), reverse=True)
         )
 
     def marked_in_vain(self) -> tuple[str, ...]:
