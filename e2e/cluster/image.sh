@@ -90,8 +90,6 @@ if [ -n "$commit" ]; then
     mkdir "$scratch/source"
     git archive "$commit" | tar -xC "$scratch/source" || { say "no commit $commit: run git fetch --unshallow"; exit 2; }
     cd "$scratch/source"
-    # That commit's lock of the SBOM's tools omits an extra, which Debian's pip requires with --require-hashes.
-    [ "$commit" != 7a669cb ] || sed -i 's|-r requirements/sbom.lock|--no-deps &|' Dockerfile
 fi
 inputs=$({
     cat Dockerfile .dockerignore

@@ -113,7 +113,7 @@ def device_plugin(on, vendor="nvidia", *, path=KUBELET, mount=KUBELET, owner="Da
     )
 
 
-def redirection(chart="numaplace-0.5.0"):
+def redirection(chart="numaplace-0.14.0"):
     directories = {"/var/lib/kubelet/plugins_registry": "/var/lib/numaplace/plugins_registry"}
     spec = {
         "matchConditions": [{"name": "pod-is-a-device-plugin"}],

@@ -152,7 +152,7 @@ async def test_a_pod_that_needs_the_whole_machine_is_neither_split_nor_degraded(
 
 
 async def test_a_container_that_an_earlier_release_bound_to_a_memory_group_is_taken_over(node):
-    """Release 0.9.0 wrote this annotation for a small pod beside a large one."""
+    """An annotation never changes, so a running container can have one with a memory group."""
     written = '{"cpus":"9-10","memory":[{"type":"memory","size":1073741824,"numa":[0,1]}],'
     written += '"why":"because it requests whole CPUs"}'
     await node.admit("old", box("main", 2))
