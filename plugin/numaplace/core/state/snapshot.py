@@ -20,6 +20,7 @@ from numaplace.core.model.names import CPU, DeviceId, IdsByResource, ResourceNam
 from numaplace.core.model.podresources import Allocatable, ContainerUse, PodUse
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.capacity import EMPTY_TABLE, NodeCapacity, known_mask
+from numaplace.core.state.doubts import NO_DOUBTS, Doubts
 from numaplace.core.state.pod_totals import ContributionCache, ResourceState, Totals
 from numaplace.core.state.usage import NO_USAGE, DeviceState, Tally, Usage, node_memory, tally_of
 
@@ -57,6 +58,8 @@ class Snapshot:
 
     The kubelet may assign them if a core is partly reserved or offline.
     """
+    doubts: Doubts = NO_DOUBTS
+    """The free devices that may be broken, because a pod has just failed on them."""
     _devices: dict[ResourceName, Mapping[DeviceId, DeviceState]] = field(
         default_factory=dict, compare=False, repr=False, init=False
     )
