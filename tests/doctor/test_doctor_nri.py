@@ -10,7 +10,14 @@ from typing import Any
 import pytest
 from doctor_site import Patient, Report
 from numaplace.api.codec import decode
-from numaplace.api.nri import AWAITS_RUNTIME, DegradedContainer, NriContainer, NriStatus, SplitPod
+from numaplace.api.nri import (
+    AWAITS_RUNTIME,
+    AWAITS_STOP,
+    DegradedContainer,
+    NriContainer,
+    NriStatus,
+    SplitPod,
+)
 from numaplace.core.model.podresources import Allocatable
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, PathKind, Sample, SocketFact
@@ -51,6 +58,13 @@ async def test_a_connection_that_waits_for_a_stopping_container(running: Patient
     report = await examined(running, page, nri_socket=PathKind.SOCKET)
     finding = report.problem("nri", "runtime-disconnected", "is waiting", "default/db")
     assert "containers that are stopping" in finding.advice
+
+
+async def test_a_daemon_that_waits_for_a_terminating_pod(running: Patient) -> None:
+    page = NriStatus("exclusive", reason=f"{AWAITS_STOP}; pod default/db is terminating")
+    report = await examined(running, page, nri_socket=PathKind.SOCKET)
+    finding = report.problem("nri", "runtime-disconnected", "waits for a terminating pod", "default/db")
+    assert "--force" in finding.advice
 
 
 async def test_a_rollout_that_waits_is_a_warning_and_no_lost_connection(running: Patient) -> None:

@@ -25,11 +25,13 @@ The label's other values say why a container was not pinned (``core.pinning.foll
 class Inactive(StrEnum):
     """The reason why numaplace pins no container on this node.
 
-    Either numaplace's settings do not fit the node, or the kubelet's own resource managers are enabled.
+    numaplace's settings do not fit the node, the kubelet's own resource managers are enabled, or the
+    connection waits for a pod that is stopping slowly.
     """
 
     SETTINGS = "settings"
     KUBELET = "kubelet"
+    STOPPING = "stopping"
 
 
 class NriMetrics:

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 from numaplace.adapters.nri.connection import serve
 from numaplace.adapters.nri.plugin import Identity, Plugin
@@ -100,7 +101,9 @@ async def connected(
     """Keep the plugin connected to the runtime, by default with short pauses between attempts."""
     observer = NotingObserver()
     pauses = pauses or Backoff(first_seconds=0.01, longest_seconds=0.05)
-    task = asyncio.create_task(serve(socket, plugin, IDENTITY, observer=observer, pauses=pauses))
+    task = asyncio.create_task(
+        serve(socket, plugin, IDENTITY, observer=observer, pauses=pauses, until_harmless=AsyncMock())
+    )
     try:
         yield observer
     finally:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from doubles.runtime import FakeRuntime
@@ -264,7 +265,14 @@ async def test_a_cancellation_that_comes_with_the_loss_of_the_connection_ends_it
     server = await asyncio.start_unix_server(lambda _, writer: writer.close(), root / "nri.sock")
     pauses = Backoff(first_seconds=0.01, longest_seconds=0.05)
     async with server:
-        serving = serve(root / "nri.sock", NotingPlugin(), IDENTITY, observer=NotingObserver(), pauses=pauses)
+        serving = serve(
+            root / "nri.sock",
+            NotingPlugin(),
+            IDENTITY,
+            observer=NotingObserver(),
+            pauses=pauses,
+            until_harmless=AsyncMock(),
+        )
         task = asyncio.create_task(serving)
         await asyncio.wait({task}, timeout=20)
     assert task.cancelled()

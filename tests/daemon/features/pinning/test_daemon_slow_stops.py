@@ -1,11 +1,13 @@
-"""A new NRI connection waits for stopping containers, so a handover waits for slowly terminating pods."""
+"""A new NRI connection waits for stopping containers, so none opens beside a slowly terminating pod."""
 
 from __future__ import annotations
 
+import asyncio
 import time
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 from cluster_site import NODE, env_of
@@ -13,11 +15,14 @@ from daemon_site import MACHINE, VF, build_site, until
 from doubles.runtime import FakeRuntime
 from nri_site import PATIENT_RUNTIME, Node, page
 from numaplace.adapters.apiserver.objects import Termination
-from numaplace.api.nri import AWAITS_RUNTIME
+from numaplace.api.nri import AWAITS_RUNTIME, AWAITS_STOP
+from numaplace.daemon.apiserver.cluster import Cluster
 from numaplace.daemon.endpoints import STARTING_SECONDS
-from numaplace.daemon.features.pinning.slow_stops import slow_stops
+from numaplace.daemon.features.pinning.slow_stops import SlowStops, slow_stops
 from numaplace.daemon.handover import WAITING
+from virtual_time import skip
 
+MODULE = "numaplace.daemon.features.pinning.slow_stops"
 DB = ("default", "db")
 
 
@@ -118,20 +123,107 @@ async def test_unknown_pods_delay_the_handover_only_during_the_start(node, api):
         await new.says()
 
 
-async def test_if_the_old_daemon_exits_anyway_the_new_one_connects_and_says_why_it_waits(node, api):
+async def waits_for_db(served):
+    await served.shows(1, "numaplace_nri_inactive", reason="stopping")
+    status = await page(served)
+    assert status["reason"].startswith(f"{AWAITS_STOP}; pod default/db is terminating, for at most")
+    assert not status["connected"]
+
+
+async def connects(served):
+    await served.shows(1, "numaplace_nri_connected")
+    await served.shows(0, "numaplace_nri_inactive", reason="stopping")
+    assert (await page(served))["reason"] == ""
+
+
+@pytest.mark.parametrize(("mode", "end"), [*(("follow", end) for end in ENDS), ("exclusive", "removed")])
+async def test_a_starting_daemon_serves_devices_and_connects_after_a_slow_stop(node, api, mode, end):
+    """As at the installation, and after a crash."""
     put(api, grace=1800)
+    async with node.serving(mode, connected=False, env=env_of(node.site, api)) as served:
+        await waits_for_db(served)
+        meanwhile = await node.run("router", {VF: 1})
+        assert (node.runtime.registered, node.now(meanwhile).cpus) == ([], "")
+        ENDS[end](api)
+        await connects(served)
+        await until(lambda: node.now(meanwhile).cpus)
+
+
+async def test_the_wait_ends_at_the_deadline_of_a_pod_that_stays(node, api, monkeypatch):
+    put(api, grace=1800)
+    async with node.serving(connected=False, env=env_of(node.site, api)) as served:
+        await waits_for_db(served)
+        later = time.time() + 1800
+        monkeypatch.setattr(f"{MODULE}.time", SimpleNamespace(time=lambda: later))
+        skip(1800)
+        await connects(served)
+
+
+async def test_a_lost_connection_is_reopened_after_a_slow_stop(node, api):
+    async with node.serving(env=env_of(node.site, api)) as served:
+        put(api, grace=1800)
+        await until(lambda: served.knows("db"))
+        node.runtime.drop()
+        await waits_for_db(served)
+        assert len(node.runtime.registered) == 1
+        api.delete(*DB)
+        await connects(served)
+
+
+async def test_if_the_old_daemon_exits_anyway_the_new_one_waits(node, api, monkeypatch):
+    monkeypatch.setattr("numaplace.daemon.features.pinning.feature.CONNECT_SECONDS", 3600)
+    put(api, grace=1800)
+    async with second_daemon(node, api, "exclusive") as (new, stop_old):
+        await stop_old()
+        await waits_for_db(new)
+        await new.says("ready\n")
+        assert len(node.runtime.registered) == 1
+        api.delete(*DB)
+        await connects(new)
+
+
+async def test_a_connection_that_meets_a_short_stop_says_why_it_waits(node, api):
+    put(api, grace=30)
 
     async def has_reason():
-        return (await page(new))["reason"].startswith(f"{AWAITS_RUNTIME}; pod default/db is terminating")
+        return (await page(served))["reason"] == AWAITS_RUNTIME
 
-    async with second_daemon(node, api, "exclusive") as (new, stop_old):
+    async with AsyncExitStack() as stack:
         async with node.runtime.stopping():
-            await stop_old()
+            serving = node.serving(connected=False, env=env_of(node.site, api))
+            served = await stack.enter_async_context(serving)
             await until(has_reason)
-            assert not (await page(new))["connected"]
-        await until(lambda: new.count("numaplace_nri_connected") == 1)
-        assert (await page(new))["reason"] == ""
-        await new.says()
+        await connects(served)
+
+
+@pytest.mark.parametrize("fault", ["forbidden", "silent"])
+async def test_the_daemon_connects_without_a_list_of_pods(node, api, monkeypatch, fault):
+    if fault == "forbidden":
+        api.verbs["pods"] = []
+    else:
+        monkeypatch.setattr(Cluster, "watch", lambda _: asyncio.Event().wait())
+    monkeypatch.setattr(f"{MODULE}.LIST_SECONDS", 3600 if fault == "forbidden" else 0.01)
+    async with node.serving(connected=False, env=env_of(node.site, api)) as served:
+        await connects(served)
+
+
+async def test_the_first_connection_waits_for_a_late_list_of_pods(node, api, monkeypatch):
+    async def late(cluster):
+        await may_list.wait()
+        await watch(cluster)
+
+    async def about_to_connect(stops):
+        may_list.set()
+        await until_none(stops)
+
+    may_list, watch, until_none = asyncio.Event(), Cluster.watch, SlowStops.until_none
+    monkeypatch.setattr(SlowStops, "until_none", about_to_connect)
+    monkeypatch.setattr(Cluster, "watch", late)
+    monkeypatch.setattr(f"{MODULE}.LIST_SECONDS", 3600)
+    put(api, grace=1800)
+    async with node.serving(connected=False, env=env_of(node.site, api)) as served:
+        await waits_for_db(served)
+        assert node.runtime.registered == []
 
 
 async def test_the_old_daemons_own_stop_does_not_delay_the_registration_that_it_waits_for(
