@@ -143,8 +143,8 @@ def test_a_kubelet_starts_with_the_output(variable: str, seed: int, scratch: Pat
     topology = machine(random)
     settings = reservations(random, topology)
     flagged = {key: settings.pop(key) for key in FLAGS if settings[key] and random.random() < 0.4}
-    option = random.choice([(), (), ("--pin-memory",), ("--no-pin-memory",)])
-    pins = option == ("--pin-memory",) if option else any(one.hugepages_bytes for one in topology.nodes)
+    option = random.choice([("--pin-memory",), ("--pin-memory",), (), ("--no-pin-memory",)])
+    pins = option == ("--pin-memory",)
     options, file = with_drop_in(settings, scratch)
 
     def with_flags() -> KubeletOptions:

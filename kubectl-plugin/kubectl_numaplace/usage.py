@@ -157,11 +157,11 @@ Exit code 1: there is a problem.""",
         "kubelet-config worker-1 >90-numa.conf",
         """\
 Prints a drop-in file with which the node's kubelet aligns whole pods: the policy single-numa-node, the
-scope pod, the static CPU manager, and a reserved CPU. It pins the memory if the node has hugepages or pins
-it already, unless an option says otherwise. With -f, takes the settings in FILE (- is standard input)
-instead. Checks that the kubelet would start and admit the running pods, and prints the remaining steps on
+scope pod, the static CPU manager, and a reserved CPU. The node keeps its memory policy, unless an option
+changes it. With -f, takes the settings in FILE (- is standard input) instead. Checks that the kubelet would
+start, and that the running pods would return from a drain under your goal. Prints the remaining steps on
 standard error. It changes nothing.
-Exit code 1: the settings cannot be used.""",
+Exit code 1: the settings would harm the kubelet or a pod.""",
     ),
     "config": Help(
         "config check [NODE...]",

@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import random
-import shlex
 
 import pytest
 from cli.cli_runner import Runner
@@ -431,9 +430,9 @@ def test_losses_and_unchecked_constraints_are_named(fit):
     cluster.pod("job-0", "", (4, 0), kind="Job", phase="Pending")
     cluster.lines.append("unread\tpoddisruptionbudgets")
     plan = fit(cluster)["plan"]
-    assert "--delete-emptydir-data" in shlex.split(plan["commands"][0])
+    assert "--delete-emptydir-data" not in " ".join(plan["commands"])
     for part in (
-        "ml/chat-0 loses the data in emptyDir shm, emptyDir cache",
+        "with an emptyDir: ml/chat-0 (shm, cache). Save their data",
         "the rules of its scheduler, host port 80, persistent volume model",
         "an empty node for the replicas: small.",
         "may take the node first: ml/job-0",

@@ -25,10 +25,15 @@ from yaml_text import read_yaml
 
 GIB = 1 << 30
 HEADER = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration"}
-ALIGNED = {
+POLICIES = {
     "topologyManagerPolicy": "single-numa-node",
     "topologyManagerScope": "pod",
     "cpuManagerPolicy": "static",
+}
+ALIGNED = POLICIES | {
+    "memoryManagerPolicy": "None",
+    "topologyManagerPolicyOptions": None,
+    "cpuManagerPolicyOptions": None,
 }
 STORIES = ALIGNED | {"memoryManagerPolicy": "Static"}
 PIN, UNPIN = "--pin-memory", "--no-pin-memory"
@@ -81,10 +86,13 @@ class Site:
         init: dict[str, Any] | None = None,
         marker: bool = True,
         static_cpus: bool = False,
+        strategy: str = "least-allocated",
+        owners: Sequence[str] = (),
     ) -> Result:
         """Run the command. ``file`` is the kubelet's own.
 
         ``pods`` have the limits of each pod, and ``init`` those of an init container that all of them have.
+        ``owners`` are the kinds that own the first pods.
         """
         host, cpus = FakeHost(self.root / "host"), {}
         for node, (count, gib, pages) in enumerate(layout):
@@ -92,7 +100,7 @@ class Site:
             host.numa_node(node, cpus=",".join(map(str, cpus[node])), memory_bytes=gib * GIB)
             path = f"sys/devices/system/node/node{node}/hugepages/hugepages-1048576kB/nr_hugepages"
             host.tree.file(path, str(pages))
-        self.api.kubelets = {} if configz is None else {"n1": configz}
+        self.api.kubelets = {} if configz is None else {"n1": merge_patch({}, configz)}
         own, config, given = (self.root / name for name in ("kubelet.yaml", "config.yaml", "change.yaml"))
         if file is not None:
             own.write_text(yaml_text(file))
@@ -104,7 +112,8 @@ class Site:
                 spec = {"nodeName": "n1", "containers": [container("main", limits)]}
                 spec["initContainers"] = [container("prepare", init)] if init else []
                 metadata = {"namespace": "db", "name": f"pod-{number}", "uid": str(number)}
-                self.api.put({"metadata": metadata, "spec": spec})
+                owned = {"ownerReferences": [{"kind": kind} for kind in owners[number : number + 1]]}
+                self.api.put({"metadata": metadata | owned, "spec": spec})
             sockets = {
                 "devicePluginDirectory": str(kubelet.device_plugins_dir),
                 "podResourcesSocket": str(kubelet.pod_resources_socket),
@@ -114,7 +123,7 @@ class Site:
             roots = {"sysfs": str(host.roots.sysfs), "procfs": str(host.roots.procfs)}
             gate = {"marker": True, "serviceAccount": "numaplace/gate"} if marker else {}
             settings = {"kubelet": sockets, "host": roots, "http": {"address": ""}, "gate": gate}
-            config.write_text(yaml_text(settings | {"strategy": "least-allocated"}))
+            config.write_text(yaml_text(settings | {"strategy": strategy}))
             env = {"KUBECONFIG": str(self.root / "kubeconfig"), "NODE_NAME": "n1"}
             out, err = io.StringIO(), io.StringIO()
             argv = [
@@ -214,24 +223,91 @@ async def test_pinned_memory_gets_each_term_of_its_sum(ask: Site, has: Any, expe
 
 
 @pytest.mark.parametrize(("has", "expected"), UNPINNED.values(), ids=UNPINNED)
-async def test_without_hugepages_the_file_says_nothing_of_memory(ask: Site, has: Any, expected: Any) -> None:
+async def test_without_the_option_the_file_reserves_no_memory(ask: Site, has: Any, expected: Any) -> None:
     await assert_prints(ask, has, expected=ALIGNED | expected)
 
 
 EKS_PINNED = STORIES | EKS_TERMS | reserved("497Mi", "496Mi")
 
 
-async def test_hugepages_or_the_nodes_own_policy_pin_the_memory(ask: Site) -> None:
-    await assert_prints(ask, EKS, expected=EKS_PINNED, layout=(USUAL, WITH_PAGES))
+async def test_a_node_keeps_its_memory_policy(ask: Site) -> None:
+    await assert_prints(ask, EKS, expected=ALIGNED | EKS_CPU, layout=(USUAL, WITH_PAGES))
     await assert_prints(ask, EKS | EKS_PINNED | {"topologyManagerScope": "container"}, expected=EKS_PINNED)
 
 
-async def test_the_option_overrules_both(ask: Site) -> None:
-    expected = ALIGNED | {"memoryManagerPolicy": "None"} | EKS_CPU
+DPDK = {"cpu": "1", "memory": "1Gi", "hugepages-1Gi": "1Gi"}
+
+
+async def test_pods_with_hugepages_get_the_option_named_with_its_price(ask: Site) -> None:
+    async def said(has: Any, *options: str, pod: Any = DPDK, **more: Any) -> str:
+        result = await ask(has, *options, pods=[pod], layout=[WITH_PAGES] * 2, **more)
+        assert result.code == 0
+        return result.err
+
+    for text in (await said(EKS), await said(EKS | ALIGNED, change=ALIGNED)):
+        assert re.search(f"hugepages of 1 running pod. {PIN} .* fail to start after a reboot", text)
+    for text in (await said(EKS, PIN), await said(EKS, UNPIN), await said(EKS, pod=DATABASES[0])):
+        assert "hugepages" not in text
+
+
+async def test_the_option_unpins_the_memory(ask: Site) -> None:
+    expected = ALIGNED | EKS_CPU
     await assert_prints(ask, EKS, UNPIN, expected=expected, layout=(WITH_PAGES, WITH_PAGES))
     await assert_prints(ask, EKS | EKS_PINNED, UNPIN, expected=expected)
     # If Static is in the main file, it must not return when a later output replaces this one.
     assert read_yaml((await ask(EKS | EKS_PINNED | expected)).out) == HEADER | expected
+
+
+CPU_OPTIONS, NUMA_OPTIONS = "cpuManagerPolicyOptions", "topologyManagerPolicyOptions"
+WHOLE_CORES = {CPU_OPTIONS: {"full-pcpus-only": "true"}}
+
+
+@pytest.mark.parametrize(
+    "removal",
+    [
+        {"memoryManagerPolicy": "None", "reservedMemory": None},
+        {CPU_OPTIONS: None},
+        {CPU_OPTIONS: {"strict-cpu-reservation": None}},
+        {CPU_OPTIONS: {"strict-cpu-reservation": None, "full-pcpus-only": None}},
+        {NUMA_OPTIONS: None},
+        {NUMA_OPTIONS: {"max-allowable-numa-nodes": None}},
+    ],
+)
+async def test_what_a_file_has_removed_stays_off_after_a_second_run(ask: Site, removal: Any) -> None:
+    """Each output replaces its predecessor, and the kubelet merges it into its main file."""
+    options = {
+        CPU_OPTIONS: {"full-pcpus-only": "true", "strict-cpu-reservation": "true"},
+        NUMA_OPTIONS: {"prefer-closest-numa-nodes": "true", "max-allowable-numa-nodes": "16"},
+    }
+
+    def in_effect(document: Any) -> set[Any]:
+        entries = (one for key in options for one in document.get(key, {}).items())
+        return {document["memoryManagerPolicy"], *(one for one in entries if one[1] not in ("false", "8"))}
+
+    main_file = merge_patch(EKS, EKS_PINNED | options)
+    first = merge_patch(main_file, read_yaml((await ask(main_file, change=removal)).out))
+    again = await ask(first)
+    second = merge_patch(main_file, read_yaml(again.out))
+    assert in_effect(first) == in_effect(second) == in_effect(merge_patch(main_file, removal))
+    assert "needs no change" in again.err
+    assert "needs no change" in (await ask(first, change=removal)).err
+
+
+async def test_an_option_can_go_together_with_its_feature_gate(ask: Site) -> None:
+    has = merge_patch(EKS | OPTIONS, WHOLE_CORES)
+    removal = {CPU_OPTIONS: {"align-by-socket": None}, "featureGates": None}
+    result = await ask(has, change=removal)
+    assert (result.code, read_yaml(result.out)[CPU_OPTIONS]["align-by-socket"]) == (0, None)
+
+
+@pytest.mark.parametrize(("version", "ignores"), [("v1.31.4", True), ("v1.32.3", False)])
+async def test_a_kubelet_that_ignores_null_gets_a_further_step(
+    ask: Site, version: str, ignores: bool
+) -> None:
+    runs_on(ask, "Ubuntu", version)
+    result = await ask(EKS | POLICIES | WHOLE_CORES, change={"cpuManagerPolicy": "none", CPU_OPTIONS: None})
+    assert (result.code, f"in its main file: {CPU_OPTIONS}.full-pcpus-only." in result.err) == (0, ignores)
+    assert "ignores null" not in (await ask(EKS)).err
 
 
 async def test_the_option_also_applies_to_a_file(ask: Site) -> None:
@@ -299,11 +375,16 @@ async def test_the_steps_name_the_nodes_files(ask: Site, root: Path) -> None:
 
 async def test_the_steps_label_first_and_confirm_last(ask: Site) -> None:
     result = await ask(EKS, pods=[{"cpu": "2", "memory": "1Gi"}])
-    assert re.findall(r"kubectl (?:numaplace )?(\S+)", result.err) == [
+    assert re.findall(r": kubectl (?:numaplace )?(\S+)", result.err) == [
         *("label", "drain", "doctor", "kubelet-config", "uncordon")
     ]
     assert "kubectl label namespace db numaplace.io/inject-marker=true" in result.err
     assert "#go-back" in result.err
+
+
+async def test_the_drain_leaves_it_to_the_user_to_delete_data(ask: Site) -> None:
+    advice, _, rest = (await ask(EKS)).err.partition("kubectl drain n1")
+    assert ("--delete-emptydir-data" in advice, "emptydir" in rest) == (True, False)
 
 
 @pytest.mark.parametrize(
@@ -326,7 +407,7 @@ DATABASES = [{"cpu": "1", "memory": "8Gi"}] * 6
 async def test_pinning_is_refused_if_a_restart_would_stop_pods(ask: Site) -> None:
     """Each NUMA node has three of the databases, and less than 8 GiB free."""
     result = await ask(EKS, PIN, pods=DATABASES, init=DATABASES[0])
-    assert (result.code, len(re.findall(r"db/pod-\d", result.err))) == (1, 6 + 6), "and the note on CPUs"
+    assert (result.code, len(re.findall(r"db/pod-\d", result.err))) == (1, 6)
     assert "restart of the kubelet can stop 6 of 6" in result.err
     assert (UNPIN in result.err, "kubectl drain" in result.err) == (True, False)
     assert (await ask(EKS, pods=DATABASES, init=DATABASES[0])).code == 0
@@ -351,7 +432,8 @@ async def test_a_node_with_that_risk_gets_a_note(ask: Site) -> None:
 )
 async def test_reserved_hugepages_are_divided(ask: Site, pages: Any, expected: Any) -> None:
     runs_on(ask, "Ubuntu", "v1.38.0")
-    result = await ask(EKS | {"systemReserved": {"hugepages-1Gi": "3Gi"}}, layout=[(4, 32, n) for n in pages])
+    has = EKS | {"systemReserved": {"hugepages-1Gi": "3Gi"}}
+    result = await ask(has, PIN, layout=[(4, 32, n) for n in pages])
     printed = read_yaml(result.out)
     assert [one["limits"].get("hugepages-1Gi") for one in printed["reservedMemory"]] == expected
     assert [printed[key]["hugepages-1Gi"] for key in ("systemReserved", "kubeReserved")] == ["3Gi", "0"]
@@ -394,9 +476,9 @@ def runs_on(ask: Site, image: str, version: str = "v1.34.0") -> None:
 )
 async def test_memory_is_not_pinned_where_a_reboot_could_stop_the_kubelet(ask: Site, image, place) -> None:
     runs_on(ask, image)
-    result = await ask(KUBEADM, layout=[WITH_PAGES] * 2)
+    result = await ask(KUBEADM, layout=[WITH_PAGES] * 2, pods=[DPDK])
     assert (result.code, read_yaml(result.out)) == (0, HEADER | ALIGNED | {"systemReserved": {"cpu": "1"}})
-    assert "do not align hugepages" in result.err
+    assert "cannot delete memory_manager_state" in result.err
     assert place in result.err
     assert not re.search("tmpfiles|rm -f|to a new node", result.err)
 
@@ -419,6 +501,17 @@ async def test_talos_gets_whole_mappings(ask: Site) -> None:
     assert read_yaml((await ask(has)).out) == HEADER | ALIGNED | has
 
 
+async def test_kubespray_gets_whole_mappings(ask: Site, root: Path) -> None:
+    marker = root / "host/proc/1/root/etc/kubernetes/kubelet.env"
+    marker.parent.mkdir(parents=True)
+    marker.touch()
+    has = KUBEADM | {"kubeReserved": {"cpu": "100m", "memory": "256Mi", "pid": "1000"}}
+    assert read_yaml((await ask(has)).out)["kubeReserved"] == has["kubeReserved"]
+    assert has.items() <= read_yaml((await ask(has, PIN)).out).items()
+    removed = read_yaml((await ask(has, change={"kubeReserved": {"pid": None}})).out)
+    assert removed["kubeReserved"] == {"cpu": "100m", "memory": "256Mi"}
+
+
 async def test_an_unknown_operating_system_gets_a_note_beside_pinned_memory(ask: Site) -> None:
     assert "operating system is not known" in (await ask(EKS, PIN)).err
     assert "operating system" not in (await ask(EKS)).err
@@ -434,8 +527,56 @@ async def test_each_rejected_pod_is_named_instead_of_the_steps(ask: Site) -> Non
     assert ("kubectl drain" in result.err, "use NRI" in result.err) == (False, True)
 
 
+def sized(*cpus: int) -> list[dict[str, str]]:
+    return [{"cpu": str(count), "memory": "1Gi"} for count in cpus]
+
+
+@pytest.mark.parametrize("has", [EKS, EKS | POLICIES], ids=["a change", "no change"])
+@pytest.mark.parametrize(("cpus", "named"), [((1, 1, 4), "pod-2"), ((4, 1, 1), "pod-0")])
+async def test_a_pod_that_the_goal_leaves_no_room_is_named(ask: Site, has, cpus, named) -> None:
+    """The NUMA nodes have 3 and 4 free CPUs. Each can get a small pod before the large one returns."""
+    result = await ask(has, pods=sized(*cpus))
+    assert (result.code, re.findall(r"db/(pod-\d)", result.err)) == (1, [named])
+    assert read_yaml(result.out) == HEADER | ALIGNED | EKS_CPU
+    assert ("use NRI" in result.err, "goal pack" in result.err, "kubectl drain" in result.err) == (
+        True,
+        True,
+        False,
+    )
+    assert (await ask(has, pods=sized(*cpus), strategy="most-allocated")).code == 0
+    assert (await ask(has, pods=sized(*cpus), marker=False)).code == 0
+
+
+async def test_pods_that_a_drain_leaves_are_not_reordered(ask: Site) -> None:
+    assert (await ask(EKS, pods=sized(4, 1, 1), owners=["DaemonSet"])).code == 0
+
+
+async def test_pack_is_advised_only_if_it_helps(ask: Site) -> None:
+    result = await ask(EKS, pods=sized(5))
+    assert (result.code, "goal pack" in result.err) == (1, False)
+
+
+async def test_a_node_that_is_too_large_for_the_replay_may_need_no_change(ask: Site) -> None:
+    has = EKS | POLICIES | {NUMA_OPTIONS: {"max-allowable-numa-nodes": "16"}}
+    result = await ask(has, pods=sized(1), layout=[USUAL] * 9)
+    assert (result.code, "needs no change" in result.err, "were not tried" in result.err) == (0, True, True)
+
+
+@pytest.mark.parametrize(("version", "stops"), [("v1.36.8", True), ("v1.37.0", False)])
+async def test_whole_cores_let_an_older_kubelets_restart_stop_pods(ask: Site, version, stops) -> None:
+    """Two of the seven CPUs stay free, which is enough for only the smaller pod."""
+    runs_on(ask, "Ubuntu", version)
+    added = await ask(EKS | POLICIES, change=WHOLE_CORES, pods=sized(3, 2))
+    assert (added.code, re.findall(r"db/pod-\d", added.err)) == (stops, ["db/pod-0"] * stops)
+    assert read_yaml(added.out)[CPU_OPTIONS] == WHOLE_CORES[CPU_OPTIONS]
+    known = await ask(EKS | POLICIES | WHOLE_CORES, change={"maxPods": 50}, pods=sized(3, 2))
+    assert (known.code, "without a drain stops db/pod-0: under full-pcpus-only" in known.err) == (0, stops)
+    empty = await ask(EKS | POLICIES, change=WHOLE_CORES)
+    assert (empty.code, "under full-pcpus-only" in empty.err) == (0, stops)
+
+
 async def test_a_pods_fraction_of_a_byte_is_rejected_under_pinned_memory(ask: Site) -> None:
-    pods = [{"cpu": "1", "memory": size} for size in ("1.5Gi", "1.2Gi", "1.2G")]
+    pods = [{"cpu": "1", "memory": size} for size in ("1.5Gi", "1.2Gi", "1.2G", "4687134721")]
     result = await ask(EKS, PIN, pods=pods)
     assert (result.code, re.findall(r"db/pod-\d", result.err)) == (1, ["db/pod-1"])
     assert (await ask(EKS, pods=pods)).code == 0

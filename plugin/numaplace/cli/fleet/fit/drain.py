@@ -19,6 +19,7 @@ from numaplace.cli.fleet.daemons import Fleet
 from numaplace.cli.fleet.fit.alignment import FleetAlignment
 from numaplace.cli.output.table import render_table
 from numaplace.core.model.names import Amounts, PodKey
+from numaplace.core.model.prices import EMPTY_DIR_ADVICE
 from numaplace.core.model.text import counted, listed
 from numaplace.core.scheduling.drain.cluster import Cluster, ClusterPod
 from numaplace.core.scheduling.drain.demand import Demand, distinct_pods, matching_pods
@@ -48,8 +49,6 @@ class Drain:
         for step in self.plan.steps:
             group = step.group
             options = ["--pod-selector", group.selector, "--timeout", DRAIN_TIMEOUT]
-            if any(pod.empty_dirs for pod in (*group.pods, *group.inactive)):
-                options.append("--delete-emptydir-data")
             yield shlex.join([*self.kubectl, "drain", self.plan.node, *options])
         yield shlex.join([*self.kubectl, "uncordon", self.plan.node])
 
@@ -175,11 +174,12 @@ def _step_notes(step: Step, cluster: Cluster, alignment: FleetAlignment) -> Iter
     ready = sum(pod.is_ready and pod.node != group.replica.node for pod in replicas)
     share = f"{len(group.pods)} of {len(replicas)} replicas"
     yield f"This evicts {share} of {group.owner}, and leaves {ready} ready."
-    for pod in step.group.pods:
-        volumes = [f"emptyDir {name}" for name in pod.empty_dirs]
-        volumes += [f"ephemeral volume {name}" for name in pod.ephemeral_volumes]
-        if volumes:
-            yield f"{pod} loses the data in {', '.join(volumes)}."
+    for pod in group.pods:
+        if pod.ephemeral_volumes:
+            yield f"{pod} loses the data in ephemeral volume {', '.join(pod.ephemeral_volumes)}."
+    local = [pod for pod in (*group.pods, *group.inactive) if pod.empty_dirs]
+    if names := ", ".join(f"{pod} ({', '.join(pod.empty_dirs)})" for pod in local):
+        yield f"kubectl refuses to evict running pods with an emptyDir: {names}. {EMPTY_DIR_ADVICE}."
     if step.unchecked:
         yield f"Not checked for {step.group.owner}: {', '.join(step.unchecked)}."
     request = step.group.replica.requests.aligned
