@@ -58,7 +58,7 @@ _PATH = matching("/.*", "an absolute path")
 _KIND = choice((DeviceKind.GPU, DeviceKind.NIC))
 _PERMISSIONS = matching("(?!.*(.).*\\1)[mrw]+", "letters of mrw, each once")
 _CDI_NAME = matching(
-    r"[A-Za-z][\w.-]*/[A-Za-z][\w-]*=[\w.:-]+", "a CDI device name such as example.com/widget=0"
+    r"[A-Za-z][\w.-]*/[A-Za-z][\w.-]*=[\w.:-]+", "a CDI device name such as example.com/widget=0"
 )
 
 
