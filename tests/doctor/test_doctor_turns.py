@@ -6,6 +6,8 @@ from dataclasses import replace
 
 import pytest
 from numaplace.api.steering import GateUse, Steering, UnsteeredPods
+from numaplace.core.model.names import MARKER
+from numaplace.core.model.pod import Container, Pod
 from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.checks.turns import turns
 from numaplace.doctor.facts import DaemonFact
@@ -23,6 +25,23 @@ async def test_a_gate_or_a_marker_that_cannot_act_is_reported(patient):
     assert "marker-without-gate" in warnings(await patient.facts(gate={"marker": True}))
     facts = await patient.facts(gate={"serviceAccount": "gate"}, cluster={"enabled": False})
     assert "turns-unavailable" in warnings(facts)
+
+
+@pytest.mark.parametrize(
+    ("policy", "nri", "named"),
+    [("none", "off", "a/db, a/dpdk"), ("none", "exclusive", None), ("single-numa-node", "off", None)],
+)
+async def test_pods_with_the_marker_on_a_node_without_a_policy_are_named(patient, policy, nri, named):
+    limits = {
+        "db": {MARKER: 1},
+        "dpdk": {MARKER: 1, "intel.com/vf": 1, "hugepages-1Gi": 1 << 30},
+        "training": {MARKER: 1, "nvidia.com/gpu": 1},
+        "web": {},
+    }
+    specs = tuple(Pod(name, "a", name, (Container("main", one, one),)) for name, one in limits.items())
+    patient.kubelet_file(topologyManagerPolicy=policy)
+    facts = await patient.facts(gate={"serviceAccount": "gate", "marker": True}, nri={"mode": nri})
+    assert warnings(replace(facts, specs=specs)).get("marker-steers-nothing") == named
 
 
 @pytest.mark.parametrize("has_labels", [False, True])

@@ -187,6 +187,33 @@ def test_a_topology_setting_without_effect_gets_a_note(kubelet, note):
     assert note in found
 
 
+PINNED = {"memoryManagerPolicy": "Static", "reservedMemory": [{"limits": {"memory": "1Gi"}}]}
+
+
+@pytest.mark.parametrize(
+    ("kubelet", "placement", "why"),
+    [
+        (STATIC, {}, "memoryManagerPolicy is None"),
+        (STATIC | PINNED, {}, ""),
+        (STATIC, {"weights": "memory=0"}, ""),
+        ({}, {"enforcement": "nri"}, "nri.memory is off"),
+        ({}, {"enforcement": "nri", "nri": {"memory": "prefer"}}, ""),
+    ],
+)
+def test_a_weight_for_memory_that_is_not_scored_gets_a_note(kubelet, placement, why):
+    placement = {"strategy": "least-allocated", "weights": "memory=10", **placement}
+    notes = parse({"node": NODE, "kubelet": kubelet, "placement": placement}).notes
+    assert list(notes) == [f"placement.weights: memory=10 has no effect: {why}"] * bool(why)
+
+
+@pytest.mark.parametrize("ids", [(268435456, 285212672), (-1, 0)], ids=["Grace", "unknown"])
+def test_sockets_and_caches_may_have_the_firmwares_ids(ids):
+    groups = {str(id_): one["cpus"] for id_, one in zip(ids, NODE["numaNodes"], strict=True)}
+    node = NODE | {"cpuTopology": {"sockets": groups, "uncoreCaches": groups}}
+    scenario = parse({"node": node, "kubelet": STATIC, "steps": [create("a", cpu=2)]})
+    assert (tuple(scenario.machine.cpu_groups.sockets), last_step(scenario)["admitted"]) == (ids, True)
+
+
 LEAST = {"numa_allocation_strategy": "least-allocated"}
 
 

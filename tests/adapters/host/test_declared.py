@@ -19,7 +19,7 @@ devices:
     - hostPath: /dev/x
     env: {WIDGET: "0"}
     mounts: [{hostPath: /opt/w}, {hostPath: /opt/v, containerPath: /v, readOnly: false}]
-    cdiDevices: [example.com/widget=0]
+    cdiDevices: [example.com/widget=0, example.com/widget.v2=0]
     annotations: {example.com/a: b}
   - {id: widget-1, numaNodes: [1, 0]}
   - {id: widget-2, numaNode: null}
@@ -39,7 +39,7 @@ def test_every_key_of_the_file(tmp_path: Path) -> None:
     )
     assert first.edits.mounts == (Mount("/opt/w", "/opt/w"), Mount("/opt/v", "/v", read_only=False))
     assert (first.edits.env, first.edits.annotations) == ({"WIDGET": "0"}, {"example.com/a": "b"})
-    assert first.edits.cdi_devices == ("example.com/widget=0",)
+    assert first.edits.cdi_devices == ("example.com/widget=0", "example.com/widget.v2=0")
     assert (second.nodes, second.group, second.healthy) == ((0, 1), "", True)
     assert [device.nodes for device in others] == [(), ()]
 

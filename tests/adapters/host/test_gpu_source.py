@@ -145,6 +145,12 @@ def test_a_useless_cdi_file_is_passed_over(text: str, host: Any, source: Any) ->
     assert device.edits.cdi_devices == (f"nvidia.com/gpu={uuid}",)
 
 
+def test_only_the_files_that_a_runtime_reads_count(tmp_path):
+    for suffix in ("yaml", "yml", "json"):
+        (tmp_path / f"spec.{suffix}").write_text(f'{{"kind": "a/b", "devices": [{{"name": "{suffix}"}}]}}')
+    assert CdiCatalog((tmp_path,)).names() == {"a/b=yaml", "a/b=json"}
+
+
 def test_a_cdi_file_that_could_not_be_read_is_read_again(
     host: Any, source: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
