@@ -2,8 +2,8 @@
 
 Without numaplace, the kubelet fills the lowest NUMA node first, so users may not notice that another NUMA
 node has no hugepages. numaplace's placement strategy, such as ``least-allocated``, also places pods on that
-other NUMA node. The strategy ignores hugepages unless a memory manager assigns them. A DPDK application then
-fails to allocate its memory on the NUMA node of its VF.
+other NUMA node. Steering avoids it only for containers with exclusive CPUs, and while the others have room
+(``core.steering.wanted``). A DPDK application there fails to allocate its memory on the NUMA node of its VF.
 """
 
 from __future__ import annotations

@@ -12,6 +12,7 @@ from numaplace.core.model.located import locate, packable_gpus
 from numaplace.core.model.names import ResourceName, Strategy
 from numaplace.core.model.text import counted, listed, numbers
 from numaplace.core.prediction.merge_cost import can_pin_memory
+from numaplace.core.state.unpinned_memory import OVERCOMMIT_REMEDY, listed_holdings, overcommits
 from numaplace.doctor.checks.balance import balance
 from numaplace.doctor.checks.numa_limits import too_many_numa_nodes
 from numaplace.doctor.facts import Facts
@@ -30,6 +31,7 @@ def numa(facts: Facts) -> Iterator[Finding]:
             yield _spread(facts, resource, devices)
     yield from _unpublished(facts)
     yield from _hugepages(facts)
+    yield from _overcommits(facts)
     yield from balance(facts)
 
 
@@ -149,6 +151,12 @@ def _hugepages(facts: Facts) -> Iterator[Finding]:
         pinned = hint_sources(facts).with_pinned_memory(facts.topology, facts.memory)
         advice = missing.advice(kubelet_can_pin=can_pin_memory(pinned, facts.policy), nri_exclusive=exclusive)
         yield Finding.warning("hugepages-missing", missing.summary, missing.detail, advice)
+
+
+def _overcommits(facts: Facts) -> Iterator[Finding]:
+    holdings = listed_holdings(facts.pod_resources.pods or (), {pod.key: pod for pod in facts.specs})
+    for one in overcommits(facts.topology, facts.memory, holdings):
+        yield Finding.warning("memory-overcommitted", one.summary, one.detail, OVERCOMMIT_REMEDY)
 
 
 def _is_memory_pinned(facts: Facts) -> bool:
