@@ -210,7 +210,7 @@ def test_all_that_is_wrong_in_a_file_is_said(file: Path, lookup: NumaLookup) -> 
     ("content", "says"),
     [
         (None, "cannot be read: No such file"),
-        (b"\xff\xfe", "is not UTF-8"),
+        (b"a: \xff", "is not UTF-8"),
         (b"- a", "must be a mapping of keys, it is a list"),
         (b"a: [", "is not YAML"),
         (b"#" * (1 << 20) + b"#", "larger than"),

@@ -16,7 +16,7 @@ from numaplace.config.sriov_plugin import (
     from_operator,
     resource_list_of,
 )
-from numaplace.config.yamlfile.document import parse_document, read_text
+from numaplace.config.yamlfile.document import none_ours, parse_document, read_text
 from numaplace.util.errors import ConfigError
 
 DESCRIPTION = """\
@@ -52,7 +52,9 @@ def run(arguments: Namespace, console: Console) -> int:
     text = read_text(file, max_bytes=MAX_FILE_BYTES)
     if reason := described(text):
         raise ConfigError((f"{file}: {reason}",))
-    top, _ = parse_document(text, source=str(file), list_key=RESOURCE_LIST, several_key="items")
+    top, _ = parse_document(
+        text, source=str(file), list_key=RESOURCE_LIST, several_key="items", is_ours=none_ours
+    )
     found = resource_list_of(top, key=arguments.key)
     prefix = arguments.resource_prefix or (OPERATOR_PREFIX if from_operator(found) else DEFAULT_PREFIX)
     converted = convert(found, prefix=prefix)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -38,6 +39,8 @@ def _parse_version(text: str) -> int:
 
 
 _VERSION = Kind('a Kubernetes version, such as "1.38" or v1.38.0', _parse_version)
+_PASTED = re.compile(r"^kubelet\.|\.(metadata|spec|status)\.")
+"""Matches the keys of a kubelet's file or a Kubernetes object within a scenario's first document."""
 
 
 def load_scenario(file: Path) -> Scenario:
@@ -52,7 +55,7 @@ def load_scenario(file: Path) -> Scenario:
 def parse_scenario(text: str, *, source: str) -> Scenario:
     """Return the scenario of a text; ``source`` is its name in messages. Raises ``ScenarioError``."""
     try:
-        documents, problems = parse_documents(text, source=source)
+        documents, problems = parse_documents(text, source=source, is_ours=_is_ours)
     except ConfigError as error:
         raise ScenarioError(error.problems) from error
     first, *others = documents or (Section(source),)
@@ -67,6 +70,10 @@ def parse_scenario(text: str, *, source: str) -> Scenario:
     if problems:
         raise ScenarioError(problems)
     return scenario
+
+
+def _is_ours(document: int, path: str) -> bool:
+    return document == 0 and not _PASTED.search(path)
 
 
 def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
