@@ -56,7 +56,7 @@ def test_permissions(chart):
     granted = defaultdict(set)
     for binding in (*chart.of("ClusterRoleBinding").values(), *chart.of("RoleBinding").values()):
         (subject,) = binding["subjects"]
-        account = "gate" if subject["name"].endswith("-gate") else "daemon"
+        account = {"gate": "gate", "configz": "configz"}.get(subject["name"].rpartition("-")[2], "daemon")
         for rule in chart.of(binding["roleRef"]["kind"])[binding["roleRef"]["name"]]["rules"]:
             for resource in rule["resources"]:
                 granted[account, resource].update(rule["verbs"])

@@ -254,6 +254,10 @@ class _Handler(BaseHTTPRequestHandler):
         if path.endswith("/tokenreviews"):
             if not self._rejected("objects"):
                 self._respond(201, self.api.objects.review_token(item["spec"]))
+        elif path.endswith("/token"):
+            if not self._rejected("objects"):
+                status, account = self.api.objects.get(path.removesuffix("/token"))
+                self._respond(*((201, {"status": account}) if status == 200 else (status, account)))
         elif not path.endswith("/events"):
             if not self._rejected("objects"):
                 self._respond(*self.api.objects.create(path, item))

@@ -1,8 +1,9 @@
-"""configz is read at the kubelet's own port, and the token goes nowhere else."""
+"""configz is read at the kubelet's own port, and the daemon's token goes only to a verified one."""
 
 from __future__ import annotations
 
 import asyncio
+import base64
 import ssl
 import subprocess
 from collections.abc import AsyncIterator, Iterator
@@ -19,6 +20,8 @@ from numaplace.util.errors import PeerError
 
 BODY = b'{"kubeletconfig": {"from": "port"}}'
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(BODY), BODY)
+OWN_TOKEN = b"a.%b.c" % base64.urlsafe_b64encode(b'{"sub": "system:serviceaccount:numa:np"}').rstrip(b"=")
+READER = "/api/v1/namespaces/numa/serviceaccounts/np-configz"
 
 
 @pytest.fixture(scope="module")
@@ -37,7 +40,7 @@ def pki(tmp_path_factory: pytest.TempPathFactory) -> Path:
             f"-addext subjectAltName={names} -keyout {name}.key -out {name}.crt {issuer}"
         )
         subprocess.run(arguments.split(), check=True, capture_output=True, cwd=directory)
-    (directory / "token").write_text("secret")
+    (directory / "token").write_bytes(OWN_TOKEN)
     return directory
 
 
@@ -52,6 +55,7 @@ def api(pki: Path) -> Iterator[FakeApiServer]:
     """An API server that forbids nodes/proxy, as with the chart's permissions."""
     server = FakeApiServer()
     server.kubelets["n1"], server.refuse["configz"] = {"from": "proxy"}, 403
+    server.objects.by_path[READER] = {"token": "reader"}
     with server.serving(tls=tls(pki, "ca")):
         yield server
 
@@ -89,13 +93,39 @@ async def fetch(api: FakeApiServer, pki: Path, *, verified: bool = False, kubeco
         return await configz.fetch_configz(client, "n1", credentials=credentials, verified=verified)
 
 
-@pytest.mark.parametrize(("certificate", "verified"), [("signed", True), ("self-signed", False)])
-async def test_the_port_is_read_with_the_token(api, pki, certificate, verified):
+@pytest.mark.parametrize(
+    ("certificate", "verified", "token"),
+    [("signed", True, OWN_TOKEN), ("signed", False, OWN_TOKEN), ("self-signed", False, b"reader")],
+)
+async def test_only_a_verified_port_gets_the_daemons_own_token(api, pki, certificate, verified, token):
     async with kubelet(api, tls(pki, certificate)) as heads:
         assert await fetch(api, pki, verified=verified) == {"from": "port"}
     (head,) = heads
     assert head.startswith(b"GET /configz ")
-    assert b"Bearer secret\r\n" in head
+    assert b"Bearer %b\r\n" % token in head
+    assert (OWN_TOKEN in head) == (token == OWN_TOKEN)
+
+
+@pytest.mark.parametrize("missing", ["account", "permission"])
+async def test_without_the_reader_no_token_is_sent_and_the_permission_is_named(api, pki, missing):
+    if missing == "account":
+        del api.objects.by_path[READER]
+    else:
+        api.verbs["serviceaccounts"] = []
+    async with kubelet(api, tls(pki, "self-signed")) as heads:
+        with pytest.raises(PeerError, match=r"create on serviceaccounts/token .* numa/np-configz") as caught:
+            await fetch(api, pki)
+    assert (heads, caught.value.is_lasting) == ([], True)
+    assert caught.value.code != "403", "the daemon would report a lack of get on nodes/configz instead"
+
+
+@pytest.mark.parametrize("token", ["", None, "a\r\nb: c"])
+async def test_an_unusable_token_of_the_reader_is_not_replaced_by_the_daemons(api, pki, token):
+    api.objects.by_path[READER] = {"token": token}
+    async with kubelet(api, tls(pki, "self-signed")) as heads:
+        with pytest.raises(PeerError, match="has no token") as caught:
+            await fetch(api, pki)
+    assert (heads, caught.value.is_lasting) == ([], False)
 
 
 @pytest.mark.parametrize(("certificate", "verified"), [("other-node", False), ("self-signed", True)])

@@ -105,7 +105,8 @@ def _without_settings(facts: Facts) -> Finding:
         "file-unreadable",
         "the kubelet's configuration cannot be read, so its Topology Manager policy is not known",
         kubelet.problem,
-        "allow get of nodes/configz and connections to the kubelet's port (kubelet 1.33 or newer), or name "
+        "allow get of nodes/configz and connections to the kubelet's port (kubelet 1.33 or newer), and for a "
+        "self-signed kubelet create of serviceaccounts/token (docs/security.md#the-kubelets-port); or name "
         "the file with --kubelet-config or kubelet.configFile (ps -C kubelet -o args shows its --config); in "
         "a container also mount it, as the Helm chart does",
     )
