@@ -11,6 +11,14 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: privileged # hostPath volumes; the container itself is restricted
 ---
+# Above users' pods, but it evicts none: on a full node, a new daemon waits for room.
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: numaplace
+value: 1000000000
+preemptionPolicy: Never
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -41,13 +49,13 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: numaplace}
   # The new daemon starts first, and takes over from the old one.
-  updateStrategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
+  updateStrategy: {rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}}
   template:
     metadata:
       labels: {app.kubernetes.io/name: numaplace}
     spec:
       automountServiceAccountToken: false # it does not talk to the API server
-      priorityClassName: system-node-critical
+      priorityClassName: numaplace
       tolerations:
         - operator: Exists
       securityContext:
@@ -75,7 +83,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
           resources:
-            requests: {cpu: 20m, memory: 96Mi}
+            requests: {cpu: 20m, memory: 128Mi}
             limits: {memory: 256Mi}
           securityContext:
             allowPrivilegeEscalation: false

@@ -19,7 +19,8 @@ def lines_by_node(
     for pod in sorted(daemons, key=lambda one: one.created):
         if pod.node and not pod.has_ended:
             owners = f"{pod.namespace}/{pod.daemon_set}/{pod.release}"
-            lines[pod.node].append(f"daemon-pod {pod.node} {owners} {pod.requests} {pod.limits}")
+            line = f"daemon-pod {pod.node} {owners} {pod.requests} {pod.limits}"
+            lines[pod.node].append(f"{line} preempts" if pod.preempts else line)
     for node in nodes:
         if survey and node.name in lines:
             lines[node.name].append(f"allocatable {node.name} {amounts('node', node.allocatable)}")

@@ -1,18 +1,19 @@
 """Computes whether a node has room for a second daemon pod. The commands ``doctor`` and ``assess`` use it.
 
 A rollout with ``maxSurge`` starts the new daemon beside the old one. If the new pod's requests do not fit,
-the scheduler evicts another pod for it. A daemon may not read DaemonSets, so the kubectl plugin lists the
-objects and writes these lines::
+it waits, or with a priority class that preempts, the scheduler evicts another pod for it. A daemon may not
+read DaemonSets, so the kubectl plugin lists the objects and writes these lines::
 
     allocatable worker-1 node,cpu=16,memory=64Gi,pods=110
     requests worker-1 init,cpu=1 sidecar,cpu=100m app,cpu=15,nvidia.com/gpu=8 pod overhead
-    requests worker-1 app,cpu=250m,memory=96Mi pod overhead
-    daemon-pod worker-1 numaplace/numaplace/main app,cpu=250m,memory=96Mi pod overhead limits,memory=256Mi
+    requests worker-1 app,cpu=250m,memory=128Mi pod overhead
+    daemon-pod worker-1 numaplace/numaplace/main app,cpu=250m,memory=128Mi pod overhead limits,memory=256Mi
     strategy numaplace/numaplace RollingUpdate 1
 
 Each pod that has not ended has a ``requests`` line, including a daemon's pod. A daemon's pod also has a
-``daemon-pod`` line, with its namespace, DaemonSet and Helm release. ``strategy`` has a DaemonSet's update
-strategy and ``maxSurge``. In the example, 650m of CPU are unrequested, so a second daemon fits.
+``daemon-pod`` line, with its namespace, DaemonSet and Helm release, and ``preempts`` as the last word if its
+class does. ``strategy`` has a DaemonSet's update strategy and ``maxSurge``. In the example, 650m of CPU are
+unrequested, so a second daemon fits.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ class DaemonPod:
     release: str
     requests: Amounts
     has_cpu_limit: bool
+    preempts: bool
 
     @property
     def owner(self) -> str:
@@ -117,7 +119,7 @@ def parse_rollouts(lines: Iterable[str], *, source: str) -> tuple[Rollout, ...]:
 def _daemon(node: str, names: str, parts: Sequence[str]) -> DaemonPod:
     namespace, daemon_set, release = names.split("/")
     limited = any(kind == "limits" and CPU in amounts for kind, amounts in map(_part, parts))
-    return DaemonPod(node, namespace, daemon_set, release, _requests(parts), limited)
+    return DaemonPod(node, namespace, daemon_set, release, _requests(parts), limited, "preempts" in parts)
 
 
 def _requests(words: Sequence[str]) -> Amounts:

@@ -183,7 +183,7 @@ def _starvation(seen: DaemonFact) -> Iterator[Finding]:
             "the daemon waits for a CPU during admissions, so pods start slowly",
             f"numaplace_starved_decisions_total: {starved:.0f} of {decisions:.0f} decisions since its start",
             "remove its CPU limit, if any, and raise resources.requests.cpu to 250m or more. "
-            "On a full node, the higher request preempts a pod: see "
+            "On a full node, the new daemon waits for that room: see "
             "docs/troubleshooting.md#the-daemon-is-starved",
         )
 

@@ -122,13 +122,24 @@ def _redirections(objects: ClusterObjects) -> Iterator[Finding]:
 
 def _room_for_upgrade(objects: ClusterObjects) -> Iterator[Finding]:
     for rollout in objects.rollouts:
-        if rollout.surges and (lacking := rollout.lacking()):
+        if not (rollout.surges and (lacking := rollout.lacking())):
+            continue
+        daemon = rollout.daemon
+        detail = f"insufficient {listed(lacking)} for a second pod of DaemonSet {daemon.owner}"
+        if daemon.preempts:
             yield Finding.warning(
                 "upgrade-evicts",
-                f"an upgrade with maxSurge would evict a pod on node {rollout.daemon.node}",
-                f"insufficient {listed(lacking)} for a second pod of DaemonSet {rollout.daemon.owner}",
-                "upgrade when the node has room, or change the chart's updateStrategy: "
-                "see docs/upgrade.md#the-handover",
+                f"an upgrade would evict a pod on node {daemon.node}: the daemon's priority class preempts",
+                detail,
+                "set the chart's priorityClassName and gate.priorityClassName to auto in that upgrade",
+            )
+        else:
+            yield Finding.warning(
+                "upgrade-waits",
+                f"an upgrade waits on node {daemon.node} until a pod there ends",
+                detail,
+                "nothing is evicted, and this daemon keeps serving. To upgrade it sooner, see "
+                "docs/upgrade.md#on-a-full-node",
             )
 
 

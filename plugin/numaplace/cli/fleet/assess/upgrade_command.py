@@ -20,9 +20,11 @@ ROOM_UNKNOWN = (
     "with permission to list Nodes and the pods of all namespaces."
 )
 NO_ROOM = (
-    "Warning: the upgrade can evict a pod on {nodes}, where a second daemon pod does not fit. To avoid that, "
-    "see docs/upgrade.md#the-handover."
+    "The upgrade will wait on {nodes}, where a second daemon pod does not fit, until a pod there ends. See "
+    "docs/upgrade.md#on-a-full-node."
 )
+PREEMPTS = "The daemons' priority class evicts pods on full nodes, so the command sets the chart's own."
+OWN_CLASS = ("priorityClassName=auto", "gate.priorityClassName=auto")
 CPU_CHOSEN = "A CPU request of {millis}m fits twice on each node now, as a rollout of the daemons requires."
 APPLY = (
     "Run this command in numaplace's source directory. Also put its values into your values.yaml, or the "
@@ -51,10 +53,14 @@ def upgrade_lines(values: Mapping[str, Any], rollouts: Sequence[Rollout]) -> Ite
             yield CPU_CHOSEN.format(millis=millis)
         elif full := [one.daemon.node for one in own if one.lacking()]:
             yield NO_ROOM.format(nodes=listed(full))
+        if any(one.daemon.preempts for one in own):
+            settings += OWN_CLASS
+            yield PREEMPTS
         yield APPLY
         helm = shlex.join(("helm", "upgrade", release, "charts/numaplace", "--namespace", namespace))
         options = (f"    --set {shlex.quote(one)}" for one in settings)
-        yield " \\\n".join((f"  {helm} --reuse-values --wait", *options))
+        # --reuse-values would also keep the installed chart's defaults, and --wait fail beside a full node.
+        yield " \\\n".join((f"  {helm} --reset-then-reuse-values", *options))
 
 
 def _cpu_request(rollouts: Sequence[Rollout]) -> int | None:
