@@ -30,6 +30,7 @@ KINDS = {
     "v1/Secret": "io.k8s.api.core.v1.Secret",
     "apps/v1/Deployment": "io.k8s.api.apps.v1.Deployment",
     "policy/v1/PodDisruptionBudget": "io.k8s.api.policy.v1.PodDisruptionBudget",
+    "scheduling.k8s.io/v1/PriorityClass": "io.k8s.api.scheduling.v1.PriorityClass",
     **{
         f"rbac.authorization.k8s.io/v1/{kind}": f"io.k8s.api.rbac.v1.{kind}"
         for kind in ("Role", "RoleBinding")
