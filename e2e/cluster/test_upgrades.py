@@ -416,7 +416,7 @@ def test_deleting_the_old_daemon_ends_a_rollout_that_waits(plain):
         old = begin_upgrade(node, larger_surge)
         until(lambda: "the rollout waits" in doctor(node), "the rollout to wait", limit_seconds=200)
         node.shell(f"kubectl -n {NAMESPACE} delete pod {old} --wait=false")
-        reason = f"has not listed its containers yet; pod default/{database} is terminating"
+        reason = f"would stall the node's containers; pod default/{database} is terminating"
         until(lambda: reason in doctor(node), "the reason", limit_seconds=120, detail=lambda: doctor(node))
     until(lambda: node.has_only_a_ready_daemon(but=[old]), "the end of the rollout", limit_seconds=150)
     until(lambda: not node.pods(), "the pod's deletion", limit_seconds=150)

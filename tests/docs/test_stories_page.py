@@ -89,7 +89,7 @@ def pod(name: str, *containers: dict[str, Any], init: dict[str, Any] | None = No
 
 def test_nri_spreads_whole_pods_and_starts_a_larger_one() -> None:
     pods = [pod("a", {VF: 1}, {}), pod("b", {VF: 1}, {}), pod("large", {"cpu": 20}, {"cpu": 20})]
-    placement = {"goal": NRI_VALUES["goal"], **NRI_VALUES["config"], "scope": "pod"}
+    placement = {"goal": NRI_VALUES["goal"], **NRI_VALUES["config"]}
     steps = [{"create": one} for one in pods]
     assert homes({"node": NODE, "placement": placement, "steps": steps}) == [[0], [1], [0, 1]]
 

@@ -55,10 +55,12 @@ def test_the_advised_scope_keeps_the_pods_together_and_spreads_them(tmp_path):
 @pytest.mark.parametrize("options", MODES)
 def test_nri_has_a_scope_of_its_own(tmp_path, options):
     pod, nri = [container(name, 2, marked=False) for name in "ab"], SPREAD | {"nri": {"mode": "exclusive"}}
-    notes = result(tmp_path, scenario([pod], placement=nri, kubelet={}), *options)["notes"]
+    notes = result(tmp_path, scenario([pod], placement=nri | {"scope": "container"}, kubelet={}), *options)[
+        "notes"
+    ]
     assert naming("set placement.scope: pod", notes)
     assert not naming("topologyManagerScope", notes)
-    advised = scenario([pod], placement=nri | {"scope": "pod"}, kubelet={})
+    advised = scenario([pod], placement=nri, kubelet={})
     assert not naming("placement.scope", result(tmp_path, advised, *options)["notes"])
     assert homes(result(tmp_path, advised)) == [[0, 0]]
 

@@ -9,12 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from numaplace.config.fields import fields_of
-from numaplace.config.schema import Config
+from numaplace.config.schema import PREFER, Config, NriMode
 from numaplace.config.yamlfile.document import Items, Node, Scalar, Section, is_null, text_at
 from numaplace.config.yamlfile.keys import Keys
 from numaplace.config.yamlfile.kinds import BOOL, matching
+from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import GOALS
 from numaplace.core.model.vendors import redirections
+from numaplace.core.topology_manager.options import PolicyName
 from numaplace.util.errors import Problems
 
 GATE_ACCOUNT = "numaplace/numaplace-gate"
@@ -65,6 +67,7 @@ def configurations(values: Section, problems: Problems) -> Iterator[tuple[str, S
             config = _merged(config, Section(config.where, {"strategy": Scalar(top.place("goal"), strategy)}))
         if strategy is not None:
             config = _turned_on(_with_attach(_with_fit_labels(config)), "variables", "preferClosestNUMANodes")
+            config = _with_exclusive_defaults(config)
         return _with_vendors(_with_gate(config, gate), vendors)
 
     yield "config", effective(common)
@@ -87,12 +90,27 @@ def _gate_settings(top: Keys, *, default: bool) -> dict[str, Node]:
     return settings
 
 
-def _with_attach(config: Section) -> Section:
-    relay = config.entries.get("relay")
-    if not is_null(relay.entries.get("attach") if isinstance(relay, Section) else relay):
+def _filled(config: Section, section: str, key: str, value: Scalar) -> Section:
+    """Set ``section.key`` if it is unset. A section of the wrong type stays, so that it is reported later."""
+    own = config.entries.get(section)
+    if not is_null(own.entries.get(key) if isinstance(own, Section) else own):
         return config
-    section = Section(config.where, {"attach": Scalar(config.where, "true", "bool")})
-    return _merged(config, Section(config.where, {"relay": section}))
+    where = own.where if isinstance(own, Section) else config.where
+    return _merged(config, Section(config.where, {section: Section(where, {key: value})}))
+
+
+def _with_attach(config: Section) -> Section:
+    return _filled(config, "relay", "attach", Scalar(config.where, "true", "bool"))
+
+
+def _with_exclusive_defaults(config: Section) -> Section:
+    """Add a goal's defaults for ``nri.mode: exclusive`` (``simulate.scenario.exclusive_defaults``)."""
+    if text_at(config.entries.get("nri"), "mode") != NriMode.EXCLUSIVE:
+        return config
+    config = _filled(config, "nri", "memory", Scalar(config.where, PREFER))
+    if text_at(config.entries.get("placement"), "policy") not in ("", PolicyName.BEST_EFFORT):
+        return config
+    return _filled(config, "placement", "scope", Scalar(config.where, Scope.POD.value))
 
 
 def _turned_on(config: Section, *keys: str) -> Section:
@@ -118,12 +136,9 @@ def _with_vendors(config: Section, vendors: tuple[str, ...]) -> Section:
 
 def _with_fit_labels(config: Section) -> Section:
     """Turn ``cluster.fitLabels`` on by default, as the template ``numaplace.fitLabels.config`` does."""
-    own = config.entries.get("cluster")
-    unset = is_null(own) or (isinstance(own, Section) and is_null(own.entries.get("fitLabels")))
-    if not unset or text_at(own, "enabled") in ("false", "off"):
+    if text_at(config.entries.get("cluster"), "enabled") in ("false", "off"):
         return config
-    section = Section(config.where, {"fitLabels": Scalar(config.where, "true", "bool")})
-    return _merged(config, Section(config.where, {"cluster": section}))
+    return _filled(config, "cluster", "fitLabels", Scalar(config.where, "true", "bool"))
 
 
 def _with_gate(config: Section, settings: dict[str, Node]) -> Section:

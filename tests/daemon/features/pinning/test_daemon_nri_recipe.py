@@ -120,6 +120,26 @@ async def complaints(served):
     return [(one["pod"], one.get("reason", "split")) for one in (*status["degraded"], *status["split"])]
 
 
+async def test_running_pods_keep_their_cpus_when_a_goal_fills_in_the_scope_and_the_memory(node):
+    """Without those, a pod was split, and NUMA node 1 got more memory than it has. ``doctor`` names both."""
+
+    def resources():
+        return {id_: one.resources for id_, one in node.runtime.containers.items() if "new" not in id_}
+
+    async with node.recipe(scope="container", memory=False):
+        await node.launch("pair", box("a", 3), box("b", 1))
+        for name in ("db0", "db1"):
+            await node.launch(name, box("main", 1, gib=20))
+        before = resources()
+    await node.runtime.until_connected(connected=False)
+    async with node.recipe(memory="prefer") as served:
+        assert await complaints(served) == [("db1", "split"), ("pair", "split")]
+        await node.launch("new", box("main", 1, gib=20))
+        assert resources() == before
+        homes = [int(node.made(name, "main").resources.cpus) // 8 for name in ("db0", "db1", "new")]
+        assert homes == [1, 1, 0]
+
+
 # Large pods.
 
 
