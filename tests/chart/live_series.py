@@ -18,7 +18,6 @@ from numaplace.core.model.topology import NumaTopology
 from numaplace.core.pinning.follow import LeftAlone
 from numaplace.core.placement.reasons import PlacementOutcome, VendorChoice
 from numaplace.core.state.snapshot import Snapshot, build_snapshot
-from numaplace.core.steering.decision import SteeringDecision
 from numaplace.metrics.gate import BindingResult, GateMetrics
 from numaplace.metrics.labels import (
     Alignment,
@@ -110,7 +109,7 @@ def work(metrics: Metrics) -> None:
     metrics.set_stranded(without_relay=0)
     metrics.fit_labels_written(failed=False)
     metrics.vendor_chose(GPU, VendorChoice.TAKEN)
-    metrics.steering.count_decision(SteeringDecision({GPU: 0b1}), duration_seconds=0.002)
+    metrics.steering.count_turn_request(TurnOutcome.ALLOW, "nothing-to-gain")
     metrics.steering.count_list(GPU)
     for effect in SteeredEffect:
         metrics.steering.count_grant(GPU, effect)

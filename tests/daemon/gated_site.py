@@ -8,26 +8,40 @@ from dataclasses import replace
 from cluster_site import NODE
 from daemon_site import GPU, PATIENT, http_anywhere, pod, until
 from numaplace.demo.emulator import ContainerSpec
-from steering_site import GIB, hidden, quiet, steering
+from steering_site import GIB, decided, guaranteed, hidden, quiet, steering
 from turn_requests import turn
 
 TIMES = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_seconds=0.02, at_rest_seconds=5)
+GATE = {"serviceAccount": "infra/gate"}
+
+
+def gate_settings(site, *, marker=False, **changes):
+    return steering(site, **{"weights": "", "deadline": "5s", "gate": GATE | {"marker": marker}, **changes})
 
 
 @asynccontextmanager
-async def gated(site, *, marker=False, times=TIMES, lookups=False, **changes):
+async def gated(site, **changes):
+    """Run the kubelet, and ``gated_daemon``."""
+    async with site.kubelet, gated_daemon(site, **changes) as served:
+        yield served
+
+
+@asynccontextmanager
+async def gated_daemon(site, *, times=TIMES, lookups=False, **changes):
     """Run a daemon with the gate's settings.
 
     Without ``lookups``, a test need not create its pods at the API server before they are bound.
     """
-    gate = {"serviceAccount": "infra/gate", "marker": marker}
-    settings = steering(site, **{"weights": "", "deadline": "5s", "gate": gate, **changes})
-    async with site.kubelet, site.serving(times=times, http=http_anywhere(), **settings) as served:
+    settings = gate_settings(site, **{"http": http_anywhere(), **changes})
+    async with site.serving(times=times, **settings) as served:
         if "env" in changes:
             await until(lambda: served.count("numaplace_cluster_watch_connected") == 1)
         if not lookups:
             served.steerer.context.may_be_bound = None
-        await quiet(served)
+        if "pollInterval" in changes:
+            await until(lambda: decided(served), "a first decision")
+        else:
+            await quiet(served)
         yield served
 
 
@@ -43,6 +57,15 @@ async def bind(site, served, of):
     """Request a turn for the pod and admit it. Return the NUMA node of each container's CPUs."""
     assert (await turn(served, of))["verdict"] == "allow"
     return homes(await site.kubelet.admit(of))
+
+
+async def in_turn(site, served, name, devices, **size):
+    """Request a turn for a Guaranteed pod with one container, admit it, and return the admission."""
+    of = guaranteed(name, devices, **size)
+    assert (await turn(served, of))["verdict"] == "allow"
+    admission = await site.kubelet.admit(of)
+    assert admission.admitted, admission.message
+    return admission
 
 
 def homes(admission):

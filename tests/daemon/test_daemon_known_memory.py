@@ -1,7 +1,7 @@
 """Devices where the memory and hugepages of their container can be.
 
 Under policy ``none`` the request is known from the API server; e2e tells a real kubelet the same story. Under
-the others it is declared, and what steering withholds follows the memory.
+the others the gate announces it, and steering follows the memory.
 """
 
 from __future__ import annotations
@@ -13,13 +13,14 @@ from typing import Any
 
 import pytest
 from cluster_site import connected, created, known
-from daemon_site import MACHINE, VF, Served, Site, build_site, pod, until
+from daemon_site import MACHINE, VF, Served, Site, build_site, pod
 from doubles.apiserver import FakeApiServer
+from gated_site import ended, gated, in_turn
 from numaplace.core.model.names import MEMORY, ResourceName, is_memory
 from numaplace.core.model.quantity import parse_quantity
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.demo.emulator import AdmissionResult, ContainerSpec
-from steering_site import GIB, hidden, home, placed, quiet, steered, steering_site
+from steering_site import GIB, home, placed, steering_site
 from yaml_text import read_yaml
 
 PAGES = ResourceName("hugepages-2Mi")
@@ -82,19 +83,17 @@ async def test_a_request_that_is_not_known_is_not_followed(bare: Site) -> None:
 
 
 @pytest.mark.parametrize("policy", [PolicyName.BEST_EFFORT, PolicyName.SINGLE_NUMA_NODE])
-async def test_what_steering_withholds_follows_the_memory(root: Path, policy: PolicyName) -> None:
+async def test_steering_follows_the_memory(root: Path, policy: PolicyName) -> None:
     """NUMA 1 has all of its VFs; it is wanted as soon as there is memory, and not before."""
     site = steering_site(root, policy=policy)
-    requests = [{VF: 1, "cpu": 2, "memory": "4Gi"}]
-    async with site.kubelet, steered(site, steering={"requests": requests}) as served:
+    async with gated(site, weights="cpu=0,memory=0") as served:
         for node in (0, 1):
             assert home(site, await placed(site, f"fills-{node}", {}, cpus=1, gib=29)) == {node}
         await site.kubelet.remove(("default", "fills-0"))
         for name in ("first", "second"):
-            await quiet(served)
-            assert hidden(site, VF) == set()
-            assert home(site, await placed(site, name, {VF: 1}, gib=4)) == {0}
+            assert home(site, await in_turn(site, served, name, {VF: 1}, gib=4)) == {0}
+        await ended(served, "admitted", 2)
+        assert not served.count("numaplace_steering_lists_total")
         await site.kubelet.remove(("default", "fills-1"))
-        await until(lambda: hidden(site, VF) == {0})
-        assert home(site, await placed(site, "third", {VF: 1}, gib=4)) == {1}
+        assert home(site, await in_turn(site, served, "third", {VF: 1}, gib=4)) == {1}
     assert served.log.troubles == []

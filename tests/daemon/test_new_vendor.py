@@ -68,7 +68,7 @@ async def test_the_daemon_attaches_pairs_and_describes_its_devices(root, api, sl
 
         are_shares = len(slices) > 1
         assert ("leftover.pack.zeta.example.numaplace.io/quark" in fit_labels(services.view())) != are_shares
-        assert (QUARK in served.steerer.probe.model.shared) == are_shares
+        assert (QUARK in served.steerer.context.probe.model.shared) == are_shares
         assert "pci-path-unknown" not in await server.text("doctor", "-o", "json")
 
 

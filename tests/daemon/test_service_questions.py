@@ -37,12 +37,10 @@ class Source:
 
 
 class Steering:
-    """Notes how old a List may be that shows who is asking."""
-
     acts = True
 
     def __init__(self):
-        self.since = []
+        self.delivered = []
         self.grants = []
 
     def preference_requested(self, resource):
@@ -63,8 +61,8 @@ class Steering:
     def granted(self, resource, ids):
         self.grants.append((resource, ids))
 
-    async def deliver_next(self, resource, ids, *, since_seconds):
-        self.since.append(since_seconds)
+    async def deliver_next(self, resource, ids):
+        self.delivered.append((resource, ids))
 
 
 class Decider:
@@ -120,15 +118,20 @@ async def service(steering, clock):
     return ResourceService(GPU, supply, context, SETTINGS)
 
 
-async def test_a_list_since_the_question_shows_who_asks(service, steering, clock):
+def shown_since(service):
+    """Return how old a List may be that shows the pod of the last Allocate call."""
+    return service._node_state.now.ledger.latest.shown_since_seconds
+
+
+async def test_a_list_since_the_question_shows_who_asks(service, clock):
     with service.following():
         asked = clock()
         answer = await service.begin_preference()(frozenset(IDS), (), 1)
         between = clock()
         await service.allocate(allocation(answer))
+        first = shown_since(service)
         await service.allocate(allocation(answer))
-    first, second = steering.since
-    assert asked < first < between < second, "an answer is followed once"
+    assert asked < first < between < shown_since(service), "an answer is followed once"
 
 
 async def test_without_steering_the_answer_leaves_before_the_grant_is_noted(service, steering, clock):
@@ -140,17 +143,17 @@ async def test_without_steering_the_answer_leaves_before_the_grant_is_noted(serv
         assert not steering.grants
         await asyncio.sleep(0)
     assert steering.grants == [(GPU, list(answer))]
-    assert not steering.since
+    assert not steering.delivered
 
 
-async def test_a_question_of_a_kubelet_that_has_gone_says_nothing(service, steering, clock):
+async def test_a_question_of_a_kubelet_that_has_gone_says_nothing(service, clock):
     """Another one may give the same devices without a question."""
     with service.following():
         answer = await service.begin_preference()(frozenset(IDS), (), 1)
     restarted = clock()
     with service.following():
         await service.allocate(allocation(answer))
-    assert steering.since[0] > restarted
+    assert shown_since(service) > restarted
 
 
 @pytest.mark.parametrize(("resource", "left"), [(VF, 1), ("example.com/foreign", 2)])

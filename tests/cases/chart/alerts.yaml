@@ -185,11 +185,11 @@
   labels: {node: n1, reason: policy-unknown, severity: warning}
   summary: numaplace cannot steer the kubelet of n1 (policy-unknown)
 - alert: NumaplaceSteeringFailing
-  series: {'numaplace_steering_failures_total{node="n1",reason="no-list"}': "0x5 1x29 1+1x40"}
+  series: {'numaplace_steering_failures_total{node="n1",reason="undelivered"}': "0x5 1x29 1+1x40"}
   quiet: 50m
   fires: 54m
-  labels: {node: n1, reason: no-list, severity: warning}
-  summary: Steering on n1 fails repeatedly (no-list)
+  labels: {node: n1, reason: undelivered, severity: warning}
+  summary: Steering on n1 fails repeatedly (undelivered)
 - alert: NumaplaceFragmented
   series:
     'numaplace_allocatable{node="n1",resource="nvidia.com/gpu",numa_node="0"}': "4x40"

@@ -112,20 +112,6 @@ async def admit_large_pod_without_a_turn(node):
         await node.served.shows(1, "numaplace_steering_breaker_trips_total")
 
 
-async def test_steering_without_the_gate_spares_a_larger_pod(root):
-    async def after_a_large_pod(**steering):
-        config = {"gate": None, "steering": {"requests": [SMALL], "trustRequests": True, **steering}}
-        async with described_node(root, OWN_GPUS, UNEVEN, {"config": config}) as node:
-            await admit_large_pod_without_a_turn(node)
-            return await node.warnings()
-
-    finding, before = "steering circuit-breaker-open", await after_a_large_pod()
-    declared = await after_a_large_pod(requests=[SMALL, LARGE, *UNEVEN["pods"].values()], mode="always")
-    assert_remedied(finding, "steering.requests (with steering.mode: always", before=before, after=declared)
-    with_headroom = await after_a_large_pod(headroom={"cpu": 4})
-    assert_remedied(finding, "steering.headroom", before=before, after=with_headroom)
-
-
 async def test_steering_with_the_gate_spares_a_larger_pod(root):
     async def after_a_large_pod_in_the_turn_of_another(**steering):
         async with described_node(root, OWN_GPUS, UNEVEN, {"config": {"steering": steering}}) as node:

@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from cluster_site import NODE
-from daemon_site import GPU, SOURCES, VF
 from described_node import assert_remedied, described_node
 from dra_objects import NUMA, entry, resource_slice
 from numaplace.adapters.apiserver.budget import SHARE_BYTES, Share
-from numaplace.config import placement
 from numaplace.core.model.pod_size import MAX_CONTAINERS
-from numaplace.core.placement.settings import PlacementSettings
 from waiting import until
 
 DROPPED, DROPPED_METRIC = "cluster objects-dropped", "numaplace_cluster_dropped_objects"
@@ -57,27 +52,3 @@ async def test_deleting_a_dropped_resource_slice(root, monkeypatch):
         node.api.delete("", "unused", kind="ResourceSlice")
         await node.served.shows(0, DROPPED_METRIC)
         assert_remedied(DROPPED, "unused resourceslices", before=before, after=await node.warnings())
-
-
-async def test_fewer_requests_need_fewer_predictions(root, monkeypatch):
-    # This node has too few NUMA nodes to exhaust the real budget.
-    monkeypatch.setattr(placement, "PlacementSettings", partial(PlacementSettings, max_predictions=30))
-
-    async def with_requests(requests):
-        description = {
-            "kubelet": {"topologyManagerPolicy": "best-effort"},
-            "plugins": {GPU: None},
-            "config": {
-                "strategy": "least-allocated",
-                "gate": None,
-                "resources": [{"name": name, **source} for name, source in SOURCES.items()],
-                "steering": {"mode": "always", "trustRequests": True, "requests": requests},
-            },
-            "pods": {"first": {GPU: 1, VF: 1}},
-        }
-        async with described_node(root, description) as node:
-            return await node.warnings()
-
-    sizes = [{GPU: gpus, VF: vfs} for gpus in range(1, 5) for vfs in range(1, 9)]
-    before, after = await with_requests(sizes), await with_requests(sizes[:2])
-    assert_remedied("steering too-many", "name fewer requests", before=before, after=after)

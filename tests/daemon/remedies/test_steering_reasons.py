@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from daemon_site import GPU, until
+from daemon_site import GPU, SOURCES, until
 from described_node import described_node
 from numaplace.core.model.names import MARKER
-from numaplace.core.steering.decision import Reason, Refusal, refused
+from numaplace.core.steering.decision import Reason, Refusal
 from numaplace.core.steering.remedies import REMEDIES
 from numaplace.core.steering.turn import MAX_CONTAINERS
 from numaplace.daemon.features.steering.turns.contradiction import Contradiction
@@ -40,16 +40,14 @@ def test_each_reason_has_a_row():
 
 
 async def test_each_reason_for_the_node(root, monkeypatch):
-    async def keep_the_reason(_):
-        pass
-
     # doctor has better advice, because it knows that the kubelet's configuration can be read.
     refined = {Reason.POLICY_UNKNOWN: "restart the kubelet"}
     async with described_node(root, SPREAD) as node:
-        monkeypatch.setattr(Turns, "at_rest", keep_the_reason)
         with_remedy = {reason for reason, remedy in REMEDIES.items() if remedy.for_node}
         for reason in (*sorted(with_remedy - WITH_OWN_EVIDENCE), Reason.UNSAFE, Reason.UNANNOUNCED):
-            node.served.steerer.mode.interrupt(refused(reason, "of this test"))
+            refusal = Refusal(reason, what="of this test")
+            monkeypatch.setattr(Turns, "refusal_at_rest", lambda *_, refusal=refusal, **__: refusal)
+            await node.served.steerer.review()
             await assert_reported(node, refined.get(reason, REMEDIES[reason].for_node))
 
 
@@ -83,10 +81,16 @@ async def test_steering_that_is_switched_off(root):
         await assert_reported(node, "mode: auto")
 
 
+async def test_a_daemon_without_the_gate(root):
+    own = {"gate": None, "resources": [{"name": GPU, **SOURCES[GPU]}]}
+    async with described_node(root, SPREAD, {"plugins": {GPU: None}, "config": own}) as node:
+        await assert_reported(node, REMEDIES[Reason.NO_GATE].for_node)
+
+
 async def test_an_open_circuit_breaker(root):
     async with described_node(root, SPREAD) as node:
-        steerer = node.served.steerer
-        steerer.publish_true_topology(steerer.suspension.trip(("default", "p"), backoff_seconds=3600))
+        node.served.steerer.suspension.trip(("default", "p"))
+        await node.served.steerer.review()
         await assert_reported(node, REMEDIES[Reason.HELD_OFF].for_node)
 
 

@@ -6,16 +6,19 @@ import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_site import NODE, PATH, attributes, created, env_of, free, known
+from cluster_site import NODE, PATH, attributes, created, env_of, free
 from daemon_site import GPU, GPUS_PER_NODE, VF, Served, Site, http_anywhere, until
 from doubles.apiserver import FakeApiServer
+from gated_site import gated, steered_turn
 from numaplace.core.state.pods_fingerprint import fingerprint
 from numaplace.daemon.features.nrt import publisher as topology_publisher
 from numaplace.daemon.features.nrt.objects import OBJECTS
 from numaplace.util.slices import at_once
+from steering_site import gpu_site, hidden
 
 FINGERPRINT = "nodeTopologyPodsFingerprint"
 ON = {"nodeResourceTopology": True}
@@ -93,15 +96,13 @@ async def test_pods_that_have_ended_count_as_long_as_they_exist(site: Site, api:
         await until(lambda: shows(api, "refused"))
 
 
-async def test_withheld_topology_is_in_the_zones(site: Site, api: FakeApiServer) -> None:
-    async with publishing(
-        site, api, strategy="most-allocated", steering={"requests": [{GPU: 1}], "trustRequests": True}
-    ) as served:
-        created(api, "first", {GPU: 1}, phase="Running")
-        await known(served, "first")
-        await site.admit("first", {GPU: 1})
-        await until(lambda: sum(free(api, GPU)) == 2 * GPUS_PER_NODE - 1)
-        assert sorted(free(api, GPU)) == [GPUS_PER_NODE - 1, GPUS_PER_NODE]
+async def test_withheld_topology_is_in_the_zones(root: Path, api: FakeApiServer) -> None:
+    site = gpu_site(root)
+    async with gated(site, env=env_of(site, api), cluster=ON) as served:
+        await steered_turn(site, served)
+        await until(lambda: free(api, GPU) == [GPUS_PER_NODE - 1, GPUS_PER_NODE])
+        await served.listed(3)
+        assert (hidden(site, GPU), free(api, GPU)) == ({0}, [GPUS_PER_NODE - 1, GPUS_PER_NODE])
 
 
 async def test_another_producer(site: Site, api: FakeApiServer) -> None:

@@ -128,7 +128,7 @@ async def test_vgpus_are_not_stacked_on_one_card(root, api, monkeypatch):
         given = [(await server.site.admit(name, {MODEL: 1})).containers["main"][MODEL] for name in "abcd"]
         served = server.relay.served
         assert not [key for key in fit_labels(served.node.services.view()) if ".pack." in key]
-        assert served.steerer.probe.model.shared == {MODEL}
+        assert served.steerer.context.probe.model.shared == {MODEL}
     assert {card_of[uuid] for (uuid,) in given} == set(CARDS)
 
 

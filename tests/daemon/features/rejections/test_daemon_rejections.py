@@ -61,7 +61,7 @@ async def observing(site, api):
             site,
             api,
             wait=False,
-            **steering(site, resources=[], steering={}, http=http_anywhere()),
+            **steering(site, resources=[], http=http_anywhere()),
         ) as served,
     ):
         assert (await site.kubelet.admit(spec("secret", 3, namespace="other"))).admitted

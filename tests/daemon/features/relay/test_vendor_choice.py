@@ -26,7 +26,7 @@ from numaplace.simulate.simulator.run import Simulator
 from personas import AMD, INTEL, NVIDIA, SRIOV, Persona
 from relay_site import relay_site
 from servers import node_section
-from steering_site import GIB, home, quiet, reasons, steering, steering_site
+from steering_site import GIB, home, quiet, steering, steering_site
 from turn_requests import turn
 
 STRATEGIES = ("none", "most-allocated", "least-allocated")
@@ -354,11 +354,10 @@ async def test_a_strict_placement_policy_confines_the_plugin(relay, root):
     assert node.numa_nodes("pair") == {0}
 
 
-@pytest.mark.parametrize("gate", [False, True], ids=["at-rest", "in-a-turn"])
 @pytest.mark.parametrize(("chooser", "second"), [("vendor", {0}), ("numaplace", {1})])
-async def test_shares_that_the_vendor_chooses_are_not_steered(root, gate, chooser, second):
+async def test_shares_that_the_vendor_chooses_are_not_steered(root, chooser, second):
     site = steering_site(root)
-    changes = {"gate": {"serviceAccount": "infra/gate"}, "http": http_anywhere()} if gate else {}
+    changes = {"gate": {"serviceAccount": "infra/gate"}, "http": http_anywhere()}
     settings = steering(site, resources=[{"name": GPU, "relay": {"chooser": chooser}}], **changes)
     times = replace(PATIENT, arrival_seconds=20, admission_seconds=20, slow_poll_seconds=0.02)
     async with site.kubelet, relay_site(site) as relay, relay.serving(times=times, **settings) as served:
@@ -366,11 +365,9 @@ async def test_shares_that_the_vendor_chooses_are_not_steered(root, gate, choose
         for name, expected in (("first", {0}), ("second", second)):
             await quiet(served)
             spec = pod(name, containers=(ContainerSpec("main", {GPU: 1}, cpus=2, memory_bytes=2 * GIB),))
-            if gate:
-                await turn(served, spec)
+            response = await turn(served, spec)
             assert home(site, await site.kubelet.admit(spec)) == expected
-        if not gate:
-            assert ("shared-cards" in reasons(served)) == (chooser == "vendor")
+        assert (response["reason"] == "shared-cards") == (chooser == "vendor")
 
 
 async def test_a_resource_that_is_no_longer_served_does_not_lead(relay):

@@ -7,6 +7,8 @@ from dataclasses import replace
 
 import pytest
 from daemon_site import GPU, VF, RecordedLog, until
+from gated_site import TIMES as GATE_TIMES
+from gated_site import ended, gated, in_turn, spec
 from numaplace.core.model.device import Device
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import DeviceId, ResourceName
@@ -20,7 +22,8 @@ from numaplace.daemon.features.steering.times import Times
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import PeerError
-from steering_site import hidden, placed, reasons, steered, steering_site
+from steering_site import gpu_site, hidden
+from turn_requests import turn
 
 TIMES = Times()
 ZERO, ONE = 0b1, 0b10
@@ -84,34 +87,24 @@ def made(clock, kubelet, *names, next_checkpoint=None):
     resources = {name: kubelet.resource(name) for name in names}
     report = SteeringReport(RecordedLog(), Metrics(version="test", clock=clock).steering)
     state = NodeStateHolder(NumaTopology((0, 1)), clock=clock)
-    context = SteeringContext(lambda: resources, state, kubelet, None, report, clock, TIMES)
+    context = SteeringContext(lambda: resources, None, None, state, kubelet, None, report, clock, TIMES)
     return Publisher(replace(context, next_checkpoint=next_checkpoint))
 
 
-async def test_one_list_is_not_asked_for(clock):
-    kubelet = Kubelet(clock)
-    exposure = made(clock, kubelet, GPU)
-    assert await exposure.change({GPU: ZERO})
-    clock.now += TIMES.recent_seconds * 2
-    assert await exposure.change({GPU: ONE})
-    assert (kubelet.asked, kubelet.log) == (0, [(GPU, {0}), (GPU, {1})]), "one list for one resource"
-
-
-async def test_the_second_list_of_a_moment_is_waited_for(clock):
+async def test_a_list_is_waited_for_once(clock):
     kubelet = Kubelet(clock, behind=5)
-    exposure = made(clock, kubelet, GPU)
-    assert await exposure.change({GPU: ZERO})
-    assert await exposure.change({GPU: ONE})
-    assert kubelet.asked == 6
-    assert await exposure.change({GPU: ONE})
-    assert kubelet.asked == 6, "nothing was sent"
+    publisher = made(clock, kubelet, GPU)
+    assert await publisher.switch({GPU: ZERO}, 1)
+    assert (kubelet.asked, kubelet.log) == (6, [(GPU, {0})])
+    assert await publisher.switch({GPU: ZERO}, 1)
+    assert (kubelet.asked, kubelet.log) == (6, [(GPU, {0})]), "nothing was sent"
 
 
 async def test_a_list_with_other_devices_counts_too(clock):
     kubelet = Kubelet(clock, behind=5)
-    exposure = made(clock, kubelet, GPU)
-    exposure.devices_changed()
-    assert await exposure.change({GPU: ZERO})
+    publisher = made(clock, kubelet, GPU)
+    publisher.devices_changed()
+    assert await publisher.switch({}, 1)
     assert kubelet.asked == 6
 
 
@@ -126,24 +119,18 @@ async def test_a_list_that_a_starved_daemon_writes_late_is_confirmed(clock, monk
     assert kubelet.asked == 2
 
 
-async def test_several_resources_go_on_when_the_first_step_is_in_force(clock):
+async def test_several_resources_count_when_all_are_in_force(clock):
     kubelet = Kubelet(clock, behind=3)
-    exposure = made(clock, kubelet, GPU, VF)
-    await exposure.change({GPU: ZERO})
-    clock.now += TIMES.recent_seconds * 2
-    assert await exposure.change({GPU: ONE, VF: ZERO})
-    assert kubelet.log[1] == (GPU, set())
-    assert kubelet.asked >= 4
+    assert await made(clock, kubelet, GPU, VF).switch({GPU: ONE, VF: ZERO}, 1)
+    assert (kubelet.asked, kubelet.log) == (4, [(GPU, {1}), (VF, {0})])
 
 
 @pytest.mark.parametrize("fails", [True, False])
 async def test_a_kubelet_that_does_not_take_it_in_is_told_of(clock, fails):
     kubelet = Kubelet(clock, behind=10**9)
     kubelet.fails = fails
-    exposure = made(clock, kubelet, GPU)
     started = clock.now
-    await exposure.change({GPU: ZERO})
-    assert not await exposure.change({GPU: ONE})
+    assert not await made(clock, kubelet, GPU).switch({GPU: ONE}, 0)
     assert clock.now - started < TIMES.confirm_seconds * 2
 
 
@@ -208,13 +195,11 @@ def test_what_the_kubelet_reports_is_compared():
 
 async def test_a_kubelet_that_is_behind_goes_by_no_old_list(root, monkeypatch):
     """Its GetAllocatableResources never shows what was sent: nothing stays withheld."""
-    site = steering_site(root)
-    async with site.kubelet, steered(site, times=Times()) as served:
-        await placed(site, "p0", {GPU: 1})
-        await until(lambda: hidden(site, GPU) == {0})
-        monkeypatch.setattr("numaplace.daemon.features.steering.publisher.MAX_UNCONFIRMED_LISTS", 0)
+    site = gpu_site(root)
+    async with gated(site, times=replace(GATE_TIMES, confirm_seconds=0.1, at_rest_seconds=0.1)) as served:
+        await in_turn(site, served, "p0", {GPU: 1})
+        await ended(served, "admitted")
         monkeypatch.setattr(type(served.service(GPU)), "shown_by", lambda *_: False)
-        assert (await placed(site, "p1", {GPU: 1})).admitted
-        assert (await placed(site, "p2", {GPU: 1})).admitted
-        assert served.count("numaplace_steering_failures_total", reason="undelivered") >= 1
-        assert reasons(served) & {"failed", "admission-under-way"} or hidden(site, GPU) == set()
+        assert (await turn(served, spec("p1")))["reason"] == "failed"
+        assert served.count("numaplace_steering_failures_total", reason="undelivered") == 1
+        await until(lambda: not hidden(site, GPU))

@@ -8,48 +8,40 @@ from effort import examples
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 from numaplace.adapters.kubelet.config.model import KnownKubelet
-from steering_world import GPU, World
+from steering_world import AT_REST, GPU, ONE_GPU_USED, World, plans_on_the_loop  # noqa: F401
 
-WHATS = ("grant", "pod", "delete", "refused", "lost", "returned", "reset", "away", "stuck", "unknown", "off")
-STEPS = st.tuples(st.sampled_from(("grant", "grant", "list", "wait", "wait", *WHATS)), st.integers(0, 29))
+USUAL = ("announce", "announce", "announce", "admit", "admit", "list", "wait")
+RARE = ("bypass", "pod", "delete", "refused", "lost", "returned", "reset", "away", "stuck", "unknown")
+STEPS = st.tuples(st.sampled_from((*USUAL, *RARE, "off", "gate")), st.integers(0, 29))
 
 
 @settings(max_examples=examples(80), suppress_health_check=list(HealthCheck))
-@example([("unknown", 0), ("list", 0), ("wait", 2), ("list", 0), ("grant", 0)])
+@example([("unknown", 0), *AT_REST, ("announce", 0)])
+@example([("announce", 0), ("away", 0), ("wait", 4)])
 @given(st.lists(STEPS, max_size=25))
 def test_any_history(steps):
     async def play():
-        world = World()
-        for what, number in [("list", 0), ("wait", 2), ("list", 0), *steps]:
-            await world.step(what, number)
-            world.check()
+        async with World() as world:
+            await world.play(*ONE_GPU_USED, *steps)
         assert not [line for line in world.log.lines if line["exc"]]
 
     asyncio.run(play())
 
 
-def test_the_history_of_a_plain_day_steers():
-    async def play():
-        world = World()
-        for what, number in [("list", 0), ("wait", 2), ("list", 0), ("grant", 0)]:
-            await world.step(what, number)
-            world.check()
-        return world.published[GPU].withheld
-
-    assert asyncio.run(play()) == 1
+async def test_the_history_of_a_plain_day_steers():
+    async with World() as world:
+        await world.play(*ONE_GPU_USED, ("announce", 0))
+        assert world.withheld == {GPU: 1}
+        await world.play(("admit", 0))
+        assert world.withheld == {}
 
 
-async def test_after_a_list_that_was_not_taken_a_later_set_is_looked_at_as_ever():
-    """The set of a grant was taken since: what it was made for may be over soon."""
-    world = World()
-    start = [("list", 0), ("wait", 2), ("list", 0), ("grant", 0), ("list", 0), ("wait", 4), ("list", 0)]
-    failing = [("stuck", 0), ("reset", 0), ("stuck", 0)]
-    for what, number in [*start, *failing, ("grant", 2)]:
-        await world.step(what, number)
-    assert world.published[GPU].withheld == 1
-    for what, number in [("list", 0), ("delete", 0), ("delete", 0), ("wait", 2), ("list", 0)]:
-        await world.step(what, number)
-    assert world.published[GPU].withheld == 0, "all is free"
+async def test_after_a_list_that_was_not_taken_the_next_pod_is_steered():
+    async with World() as world:
+        await world.play(*ONE_GPU_USED, ("stuck", 0), ("announce", 0))
+        assert (world.withheld, world.requests[-1].result().reason) == ({}, "failed")
+        await world.play(("stuck", 0), ("admit", 0), ("wait", 2), ("list", 0), ("announce", 0))
+        assert world.withheld == {GPU: 1}
 
 
 async def test_a_kubelet_that_starts_while_the_one_before_is_asked_is_no_unknown_one():
@@ -67,8 +59,7 @@ async def test_a_kubelet_that_starts_while_the_one_before_is_asked_is_no_unknown
 
     world.find = find_while_it_restarts
     await world.step("list", 0)
-    reasons = {one.reason.value for one in world.steerer.status.decision.refusals}
-    assert (lost, reasons) == ([world.now], {"kubelet-just-started"})
+    assert (len(lost), world.reasons) == (1, {"kubelet-just-started"})
     assert world.probe.known.problem == ""
 
 
@@ -92,6 +83,6 @@ async def test_a_look_at_the_kubelets_configuration_that_fails_is_repeated_soon(
     assert len(world.log.troubles) == 1
     assert 'numaplace_steering_failures_total{reason="error"} 3.0' in world.metrics.render()[0].decode()
     world.find = find
-    for what, number in [("wait", 3), ("list", 0), ("grant", 0)]:
-        await world.step(what, number)
-    assert world.published[GPU].withheld == 1
+    async with world:
+        await world.play(("wait", 3), *ONE_GPU_USED, ("announce", 0))
+        assert world.withheld == {GPU: 1}

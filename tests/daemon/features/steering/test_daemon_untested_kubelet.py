@@ -10,8 +10,10 @@ import pytest
 from cluster_site import NODE, env_of
 from daemon_site import GPU, Served, Site, http_anywhere, until
 from doubles.apiserver import FakeApiServer
+from gated_site import gated_daemon, in_turn
 from numaplace.core.model.names import MARKER
-from steering_site import GPU_REQUEST, gpu_site, home, placed, reasons, steered, steering
+from numaplace.core.topology_manager.options import PolicyName
+from steering_site import gpu_site, home, quiet, reasons, steering
 
 
 @pytest.fixture
@@ -40,22 +42,46 @@ async def test_a_kubelet_that_was_not_tested_is_steered_only_if_that_is_allowed(
     site: Site, api: FakeApiServer, version: str, allowed: list[str], reason: str
 ) -> None:
     api.objects.by_path[f"/api/v1/nodes/{NODE}"] = {"status": {"nodeInfo": {"kubeletVersion": version}}}
-    settings = {"requests": [GPU_REQUEST], "kubeletVersions": allowed}
-    async with steered(site, env=env_of(site, api), steering=settings, http=http_anywhere()) as served:
+    settings = {"kubeletVersions": allowed}
+    async with gated_daemon(site, env=env_of(site, api), steering=settings) as served:
         assert ("kubelet-not-tested" in reasons(served)) == bool(reason)
         assert await inactive(served) == ([reason] if reason else [])
-        await placed(site, "p0", {GPU: 1})
-        assert home(site, await placed(site, "p1", {GPU: 1})) == ({0} if reason else {1})
+        await in_turn(site, served, "p0", {GPU: 1})
+        assert home(site, await in_turn(site, served, "p1", {GPU: 1})) == ({0} if reason else {1})
         status = served.steering_status
         assert status is not None
         assert status.known.version == version
+
+
+@pytest.mark.parametrize(
+    ("policy", "changes", "expected"),
+    [
+        ("single-numa-node", {}, ["no-gate"]),
+        ("best-effort", {}, ["no-gate"]),
+        ("none", {}, []),
+        ("single-numa-node", {"steering": {"mode": "off"}}, []),
+        ("single-numa-node", {"strategy": "none", "placement": {"podOverrides": ["strategy"]}}, []),
+        ("single-numa-node", {"resources": []}, []),
+    ],
+)
+async def test_a_missing_gate_raises_the_alert_where_a_goal_needs_it(
+    root: Path, policy: str, changes: dict[str, object], expected: list[str]
+) -> None:
+    site = gpu_site(root, policy=PolicyName(policy))
+    async with (
+        site.kubelet,
+        site.serving(wait=False, **steering(site, http=http_anywhere(), **changes)) as served,
+    ):
+        await until(lambda: served.registered or "resources" in changes)
+        await quiet(served)
+        assert await inactive(served) == expected
 
 
 async def test_nothing_is_withheld_until_the_kubelets_version_is_known(
     site: Site, api: FakeApiServer
 ) -> None:
     api.refuse["objects"] = 503
-    async with steered(site, env=env_of(site, api)) as served:
+    async with gated_daemon(site, env=env_of(site, api)) as served:
         assert reasons(served) == {"kubelet-not-tested"}
         api.refuse.clear()
         served.clock.skip(3600)

@@ -69,7 +69,7 @@ async def test_the_time_of_a_request_runs_from_its_connection(root, monkeypatch,
         return TurnResponse()
 
     async with gated(gpu_site(root)) as served:
-        monkeypatch.setattr(served.steerer.turns, "take", take)
+        monkeypatch.setattr(served.steerer.turns.verdicts, "take", take)
         reader, writer = await asyncio.open_connection("127.0.0.1", served.node.port)
         await served.page("/healthz")  # Connections are accepted in order.
         await asyncio.sleep(0.05)

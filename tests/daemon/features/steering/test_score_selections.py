@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from daemon_site import GPU, VF, until
+from daemon_site import GPU, VF
 from gated_site import bind, box, ended, gated, spec
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import MARKER
 from numaplace.core.topology_manager.options import PolicyName
-from steering_site import hidden, home, placed, quiet, steered, steering_site
+from steering_site import steering_site
 
 COUNTER = "numaplace_numa_score_selection_total"
 
@@ -32,14 +32,3 @@ async def test_the_scope_says_what_a_decision_is(root, scope, decisions):
         assert await bind(site, served, spec("two", box("a"), box("b"))) == [1, 1]
         await ended(served, "admitted", 2)
         assert served.count(COUNTER) == decisions
-
-
-async def test_without_the_gate_a_container_with_two_resources_counts_once(root):
-    site, devices = steering_site(root), {VF: 1, GPU: 1}
-    requests = [{**devices, "cpu": 2, "memory": "2Gi"}]
-    async with site.kubelet, steered(site, steering={"requests": requests}) as served:
-        assert home(site, await placed(site, "first", devices)) == {0}
-        await until(lambda: hidden(site, VF) | hidden(site, GPU) == {0})
-        assert home(site, await placed(site, "second", devices)) == {1}
-        await quiet(served)
-        assert served.count(COUNTER) == 1

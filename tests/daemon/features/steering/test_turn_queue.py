@@ -30,7 +30,7 @@ from turn_requests import manifest, turn
 async def store(api, served, pod):
     """Bind a pod at the API server. The kubelet has not received it yet."""
     api.put(manifest(pod) | bound(manifest(pod)))
-    await until(lambda: (pod.namespace, pod.name) in served.steerer.mode._shell._announced)
+    await until(lambda: (pod.namespace, pod.name) in served.steerer.turns._shell._announced)
 
 
 async def allowed_and_stored(api, served, pod):
@@ -48,7 +48,7 @@ async def waiting(served, pod, **fields):
 
 
 def queue_of(served):
-    return served.steerer.mode._shell.queue
+    return served.steerer.turns._shell.queue
 
 
 def let_wait(served, share):
@@ -109,16 +109,16 @@ async def test_the_next_topology_leaves_with_the_last_preference_and_spares_the_
     async with gated(site) as served:
         pods = [spec(f"p{number}", box(cpus=2, devices=devices)) for number in range(2)]
         assert [(await turn(served, pod))["numaNodes"] for pod in pods] == [[0], [1]]
-        mode, seen = served.steerer.mode, []
+        calls, seen = served.steerer.turns.calls, []
 
-        def granted(grant, note=mode.granted):
+        def granted(grant, note=calls.granted):
             published = served.steerer.context.resources()[grant[0]].devices().devices
             seen.append(
                 (bool(served.exposure.withheld), [one.nodes for one in published if one.id in grant[1]])
             )
             note(grant)
 
-        mode.granted = granted
+        calls.granted = granted
         assert homes(await site.kubelet.admit(pods[0])) == [0]
         assert seen == [(False, [(0,)])] * (len(devices) - 1) + [(True, [(0,)])]
         assert homes(await site.kubelet.admit(pods[1])) == [1]
@@ -361,7 +361,7 @@ async def test_a_pod_off_its_plan_does_not_take_the_plan_of_a_pod_behind_another
             await allowed_and_stored(api, served, pod)
         assert (await turn(served, last))["numaNodes"] == [1]
         # A pod that no List shows pushes the first pod to the NUMA node of the last.
-        shell, short = served.steerer.mode._shell, spec("short", box(cpus=4, devices={}))
+        shell, short = served.steerer.turns._shell, spec("short", box(cpus=4, devices={}))
         shell._listed = lambda: None
         await site.kubelet.admit(short)
         assert homes(await site.kubelet.admit(plain)) == [1]
@@ -483,10 +483,10 @@ async def test_a_request_right_after_the_queue_was_closed_gets_its_turn(root):
     site = gpu_site(root)
     async with gated(site) as served:
         await steered_turn(site, served)
-        turns, large = served.steerer.mode, read_pod(msgspec.Raw(json.dumps(manifest(gpus("large", 5)))))
+        turns, large = served.steerer.turns, read_pod(msgspec.Raw(json.dumps(manifest(gpus("large", 5)))))
         await site.kubelet.admit(spec("second"))
         turns.close()
-        assert (await turns.take(large, wait_seconds=5, check=False)).verdict == "reject"
+        assert (await turns.verdicts.take(large, wait_seconds=5, check=False)).verdict == "reject"
 
 
 @pytest.mark.parametrize(("cpu_seconds", "threads"), [(60, 0), (-1, 1)], ids=["quick", "slow"])
@@ -833,7 +833,9 @@ async def test_a_device_on_two_numa_nodes_does_not_contradict_the_model(root):
         def split(*ids):
             blocks = tuple(DeviceBlock("example.com/nic", (id_,), (numa,)) for numa, id_ in enumerate(ids))
             pods = (PodUse("default", "p", (ContainerUse("main", devices=blocks),)),)
-            return split_pod(served.steerer.probe.model, replace(served.steerer.context.snapshot, pods=pods))
+            return split_pod(
+                served.steerer.context.probe.model, replace(served.steerer.context.snapshot, pods=pods)
+            )
 
         assert (split("a", "a"), split("a", "b")) == (None, ("default", "p"))
 
@@ -876,7 +878,7 @@ async def test_a_pod_that_is_deleted_during_its_binding_delays_nobody(root, api,
 async def test_a_pod_that_ends_right_after_its_admission_costs_no_plan_while_the_api_server_lags(root, api):
     site = gpu_site(root)
     async with gated(site, env=env_of(site, api)) as served:
-        short, second, shell = spec("short"), spec("second", box(cpus=2)), served.steerer.mode._shell
+        short, second, shell = spec("short"), spec("second", box(cpus=2)), served.steerer.turns._shell
         for pod in (short, second):
             await allowed_and_stored(api, served, pod)
         shell._listed = lambda: None

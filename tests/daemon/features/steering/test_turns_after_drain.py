@@ -21,7 +21,7 @@ async def test_a_binding_waits_until_the_kubelet_has_its_remaining_pods_again(ro
         served.steerer.kubelet_lost()
         await until(lambda: "does not yet show" in str(served.steerer.status.decision))
 
-        assert served.steerer.suspension.is_about_to_end(served.steerer.settings)
+        assert served.steerer.suspension.is_about_to_end
         response = asyncio.create_task(turn(served, spec("new")))
         # The agent has no devices, so its admission calls no plugin.
         assert (await site.kubelet.admit(agent)).admitted
