@@ -87,6 +87,8 @@ def ask(node: SimulatedNode, *words: str | Path, codes=(0,)) -> subprocess.Compl
     with fake_cluster(node.folder) as cluster:
         cluster.serve_configz(kubelet)
         cluster.mirror(kubelet)
+        version = {"kubeletVersion": f"v1.{kubelet.minor}.0"}
+        cluster.api.objects.by_path["/api/v1/nodes/n1"] = {"status": {"nodeInfo": version}}
         sockets = {
             "devicePluginDirectory": str(kubelet.device_plugins),
             "podResourcesSocket": str(kubelet.pod_resources_socket),
@@ -289,3 +291,30 @@ def test_a_restart_stops_only_the_named_pods(
         print(f"seed {seed}: of {len(pods)} pods, the kubelet stops {sorted(stopped)}")
         assert foreseen == set(re.findall(r"default/(db\d)", note.partition(":")[0])) == stopped
         assert [f"stop {len(stopped)} running" in summary for summary in warned] == [True] * bool(stopped)
+
+
+def test_whole_cores_stop_the_named_pods_until_the_option_is_removed(scratch: Path, logs: LogKeeper) -> None:
+    """Of 32 CPUs, 2 are reserved and an init container keeps 4 unseen, so 2 stay free."""
+    topology = SimulatedTopology.uniform(2, cpus_each=16, memory_gib_each=32, hugepages_gib_each=0)
+    main = {"cpuManagerPolicy": "static", "reservedSystemCPUs": "0,1"}
+    cores = {"full-pcpus-only": "true", "distribute-cpus-across-numa": "false"}
+    options, file = with_drop_in(main | {"cpuManagerPolicyOptions": cores}, scratch)
+    init = Container("init", {"cpu": 6, "memory": "64Mi"}, ends=True)
+    pods = [Pod.of(f"db{n}", {"cpu": cpu, "memory": "64Mi"}) for n, cpu in enumerate((2, 8, 8, 4, 2))]
+    pods[0] = replace(pods[0], init_containers=(init,))
+    tools = Tools(Path(os.environ[KUBELETS["old"]]))
+    with simulated_node(tools, scratch, topology=topology, options=options, logs=logs) as node:
+        start_all(node, pods)
+        findings = json.loads(ask(node, "doctor", "-o", "json", codes=(0, 1)).stdout)["findings"]
+        warned = " ".join(one["summary"] for one in findings if one["code"] == "restart-stops-pods")
+        stopped = stopped_by_a_restart(node)
+        assert stopped == ({"db0", "db1", "db2", "db3"} if node.kubelet.minor < 37 else set())
+        assert (f"stop {len(stopped)} running" in warned) == bool(warned) == bool(stopped)
+
+        # The main file keeps the option. It stays off under a second output, which replaces the first.
+        node.clear()
+        removal = scratch / "removal.yaml"
+        removal.write_text("cpuManagerPolicyOptions: null")
+        apply(node, ask(node, "kubelet-config", "-f", removal), file)
+        apply(node, ask(node, "kubelet-config"), file)
+        assert not node.kubelet.configz().get("cpuManagerPolicyOptions")

@@ -117,8 +117,10 @@ def _follow_plan(services: Services, large_pod: Json) -> Json | None:
         assert result["noPlan"]["pendingPod"]["name"] == large
         return None
     assert plan["pendingPod"]["name"] == large
+    # These volumes are caches, so follow the plan's note.
+    is_noted = any("--delete-emptydir-data" in note for note in plan["notes"])
     for command in plan["commands"]:
-        services.run(command)
+        services.run(command + " --delete-emptydir-data" * (is_noted and " drain " in command))
     services.wait_running(len(before))
     after = cluster.pods()
     assert after[large]["spec"]["nodeName"] == plan["node"]

@@ -283,7 +283,7 @@ def rejected_by_the_check(
     """Return the Deployments whose pods the section's check rejects."""
     (commands,) = re.findall(r"(?s)```sh\n(.*?)```", section(heading, page))
     output = cluster.shell(f"{commands.replace('worker-1', worker.name)}true").err
-    rejected = re.findall(r"(?m)^  default/([a-z]+)-\S+: ", output.partition("but reject")[2])
+    rejected = re.findall(r"(?m)^  default/([a-z]+)-\S+: ", output.partition("can reject")[2])
     assert rejected or re.search("and admit|needs no change", output), output
     return rejected
 
