@@ -7,7 +7,7 @@ A pod's placement is measured by the real NUMA nodes of its resources, independe
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
@@ -25,20 +25,24 @@ from numaplace.core.managers.memory.static import static_policy
 from numaplace.core.model.device import Device
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import CPU, MEMORY, DeviceId, ResourceName
-from numaplace.core.model.pod import PodUid
+from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
+from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.request import Request
 from numaplace.core.prediction.state import ManagersState, StateUnknown, state_of
+from numaplace.core.state.attribution import Specs
 from numaplace.core.state.snapshot import Snapshot, build_snapshot
+from numaplace.core.steering.known_state import known_state
 from numaplace.core.steering.published_topology import published_devices
+from numaplace.core.steering.turn import Turn, plan_turn
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 
 GPU, VF, NIC = (ResourceName(f"example.com/{name}") for name in ("gpu", "vf", "nic"))
 GIB = 1024**3
 
-Withheld = Mapping[ResourceName, frozenset[int]]
+Withheld = Mapping[ResourceName, int]
 
 
 @dataclass(frozen=True)
@@ -47,6 +51,7 @@ class Hardware:
 
     ``cpus`` and ``memory_gib`` have an amount for each NUMA node; if one is empty, that manager is not
     static. Each NUMA node has one more core and 1 GiB more. One CPU of that core, and that GiB, are reserved.
+    ``unpinned_gib`` is the physical memory, which counts without ``memory_gib``.
     """
 
     nodes: int = 2
@@ -62,6 +67,7 @@ class Hardware:
     hints_over_all_nodes: bool = False
     nodes_of_a_socket: int = 1
     threads: int = 1
+    unpinned_gib: tuple[int, ...] = ()
 
     @cached_property
     def topology(self) -> NumaTopology:
@@ -120,7 +126,7 @@ class Hardware:
             self.cpu_policy(),
             self.memory_policy(),
             self.steerable,
-        )
+        ).with_sizes({node: {MEMORY: gib * GIB} for node, gib in enumerate(self.unpinned_gib)})
 
 
 class Machine:
@@ -148,7 +154,6 @@ class Machine:
             hints_over_all_nodes=hardware.hints_over_all_nodes,
         )
         self._node_of_cpu = self.topology.node_of_cpu()
-        self.log: list[tuple[str, str, Request | None, Withheld]] = []
         self.publish({})
 
     def publish(self, withheld: Withheld) -> None:
@@ -157,11 +162,10 @@ class Machine:
             devices = published_devices(table.values(), in_use=in_use, withheld=mask)
             self.devices.publish(resource, devices)
 
-    def create(self, name: str, request: Request, *, withheld: Withheld | None = None) -> Outcome:
-        self.log.append(("create", name, request, withheld or {}))
+    def create(self, name: str, request: Request | Pod, *, withheld: Withheld | None = None) -> Outcome:
         if withheld:
             self.publish(withheld)
-        pod = replace(request.pod(), uid=PodUid(name), name=name)
+        pod = as_pod(name, request)
         outcome = self.kubelet.admit(pod)
         if outcome.admitted:
             self.kubelet.start(pod)
@@ -169,10 +173,40 @@ class Machine:
             self.publish({})
         return outcome
 
+    def turn(self, request: Request | Pod, settings: PlacementSettings) -> Turn:
+        """Plan a new pod's turn, from what PodResources and the running pods' specs show."""
+        node = self.hardware.steering_node()
+        specs = {("default", uid): pod for uid, pod in self.kubelet.pods.items()}
+        state = known_state(node, self.snapshot(), specs=Specs(specs, specs), unlisted={}, started_seconds=-1)
+        return plan_turn(node, state, as_pod("planned", request), settings=settings)
+
+    def steer(self, name: str, request: Request | Pod, settings: PlacementSettings) -> Outcome:
+        """Admit and start a pod in its turn."""
+        pod = as_pod(name, request)
+        outcome = self.admit_in_turn(pod, self.turn(pod, settings))
+        if outcome.admitted:
+            self.kubelet.start(pod)
+        return outcome
+
+    def admit_in_turn(self, pod: Pod, turn: Turn) -> Outcome:
+        """Publish each step's topology before the kubelet computes that container's hints."""
+        sets = {step.container: step.decision.withheld for step in turn.steps}
+        devices = self.kubelet.devices
+
+        def container_hints(of, container):
+            self.publish(sets.get(container.name, {}))
+            return type(devices).container_hints(devices, of, container)
+
+        devices.container_hints = container_hints
+        self.publish(sets.get("", {}))
+        outcome = self.kubelet.admit(pod)
+        self.publish({})
+        del devices.container_hints
+        return outcome
+
     def delete(self, name: str) -> None:
         pod = self.kubelet.pods.get(PodUid(name))
         if pod is not None:
-            self.log.append(("delete", name, None, {}))
             self.kubelet.delete(pod)
 
     def copy(self, *, options: PolicyOptions | None = None) -> Machine:
@@ -214,20 +248,17 @@ class Machine:
         )
         return Allocatable(blocks, self.cpu.policy.allocatable, self.memory.policy.allocatable())
 
-    def snapshot(self, *, devices_only: str = "") -> Snapshot:
-        """Return what PodResources shows, as the daemon reads it.
-
-        ``devices_only`` names a pod that is still being admitted: it has devices, but no CPUs or memory yet.
-        """
+    def snapshot(self) -> Snapshot:
+        """Return what PodResources shows, as the daemon reads it."""
         return build_snapshot(
             topology=self.topology,
             allocatable=self.allocatable(),
-            pods=[self._use(uid, devices_only=uid == devices_only) for uid in self.kubelet.pods],
+            pods=[self._use(uid) for uid in self.kubelet.pods],
             devices={one: table for one, table in self.tables.items() if one in self.hardware.steerable},
             taken_at_seconds=0.0,
         )
 
-    def _use(self, uid: PodUid, *, devices_only: bool) -> PodUse:
+    def _use(self, uid: PodUid) -> PodUse:
         containers = tuple(
             ContainerUse(
                 one.name,
@@ -235,21 +266,20 @@ class Machine:
                     DeviceBlock(resource, tuple(ids))
                     for resource, ids in self.devices.held(uid, one.name).items()
                 ),
-                frozenset() if devices_only else self.cpu.state.cpus(uid, one.name) or frozenset(),
-                () if devices_only else self.memory.state.assigned.get((uid, one.name), ()),
+                self.cpu.state.cpus(uid, one.name) or frozenset(),
+                self.memory.state.assigned.get((uid, one.name), ()),
             )
             for one in self.kubelet.pods[uid].containers
         )
         return PodUse("default", uid, containers)
 
-    def states(self) -> list[ManagersState] | StateUnknown:
-        """Return the state in the form that ``choose`` takes."""
-        state = self.state()
-        return state if isinstance(state, StateUnknown) else [state]
-
-    def state(self, *, devices_only: str = "") -> ManagersState | StateUnknown:
+    def state(self) -> ManagersState | StateUnknown:
         node = self.hardware.steering_node()
-        return state_of(self.snapshot(devices_only=devices_only), cpu=node.cpu, memory=node.memory)
+        return state_of(self.snapshot(), cpu=node.cpu, memory=node.memory)
+
+
+def as_pod(name: str, request: Request | Pod) -> Pod:
+    return replace(request if isinstance(request, Pod) else request.pod(), uid=PodUid(name), name=name)
 
 
 def per_node(*counts: int) -> tuple[tuple[int, ...], ...]:
@@ -271,6 +301,3 @@ def pick(outcome: Outcome) -> tuple[int, ...] | None:
         return None
     last = list(outcome.affinities.values())[-1]
     return () if last.mask is None else nodes_of(last.mask)
-
-
-Requests = Sequence[Request]
