@@ -54,6 +54,12 @@ VFS = {MACHINE.vf(numa, port, index): numa for numa, port in MACHINE.ports() for
 WORKER = NodeSpec(NODE_NAME, 1, numa_nodes=len(MACHINE.nodes))
 NATIVE = NodeSpec("n2", 2, numa_nodes=2)
 SLOW_SECONDS = 600
+FOR_EMULATION = {
+    "config": {"deadline": "10s", "rescanInterval": "5m", "pollInterval": "15s"},
+    "livenessProbe": {"periodSeconds": 60, "timeoutSeconds": 30},
+    "readinessProbe": {"periodSeconds": 15, "timeoutSeconds": 30},
+    "gate": {"nodeSelector": {"kubernetes.io/hostname": NATIVE.name}},
+}
 
 _PATIENCE = "--request-timeout=5m"
 _CALM_SHARE = 0.3
@@ -63,6 +69,11 @@ _SERVICES = {
     "kubelet": f"--config={KUBELET_CONFIGURATION} --kubeconfig=/etc/kubelet.kubeconfig"
     f" --node-ip={WORKER.address} --housekeeping-interval=1m --v=2",
 }
+_PATIENT_NRI = """
+[plugins.'io.containerd.nri.v1.nri']
+  plugin_registration_timeout = "60s"
+  plugin_request_timeout = "60s"
+"""
 _UNIT = """
 [Unit]
 DefaultDependencies=no
@@ -210,7 +221,7 @@ def _write_files(plane: ControlPlane, disk: Path) -> None:
     kubeconfig = plane.kubeconfig(f"kubelet-{WORKER.name}").read_text()
     texts = {
         KUBELET_CONFIGURATION.removeprefix("/"): yaml.safe_dump(_KUBELET),
-        "files/etc/containerd.toml": containerd_configuration(SANDBOX_IMAGE, systemd=True),
+        "files/etc/containerd.toml": containerd_configuration(SANDBOX_IMAGE, systemd=True) + _PATIENT_NRI,
         "files/etc/ca.crt": plane.authority.read_text(),
         "files/etc/kubelet.kubeconfig": kubeconfig.replace(str(plane.authority), "/etc/ca.crt"),
     }

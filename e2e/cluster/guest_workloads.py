@@ -46,7 +46,7 @@ def _slice(pod: Json) -> str:
     return f"/sys/fs/cgroup/kubepods.slice/kubepods-pod{pod['metadata']['uid'].replace('-', '_')}.slice"
 
 
-def _cgroup(pod: Json) -> str:
+def cgroup_of(pod: Json) -> str:
     container = pod["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
     return f"{_slice(pod)}/cri-containerd-{container}.scope"
 
@@ -142,7 +142,7 @@ class Workloads:
     def _check_pod(self, name: str, numa: int, held: Held) -> None:
         pod, read = self._running[name], self._guest.agent.read
         cpus, memory = (
-            parse_cpulist(read(f"{_cgroup(pod)}/cpuset.{one}.effective")) for one in ("cpus", "mems")
+            parse_cpulist(read(f"{cgroup_of(pod)}/cpuset.{one}.effective")) for one in ("cpus", "mems")
         )
         vfs = [
             one["device-info"]["pci"]["pci-address"] for one in network_status(pod) if not one.get("default")
@@ -156,7 +156,7 @@ class Workloads:
             "PodResources": set().union(*held.memory.values()),
         }
         if VF in limits_of(pod):
-            output, pages = self._testpmd(name), read(f"{_cgroup(pod)}/hugetlb.2MB.numa_stat")
+            output, pages = self._testpmd(name), read(f"{cgroup_of(pod)}/hugetlb.2MB.numa_stat")
             assert all(f"device: {vf} " in output.text for vf in vfs), (vfs, output.text)
             verdicts["network-status"] = {VFS[vf] for vf in vfs}
             verdicts["hugepages"] = set(map(int, re.findall(r"N(\d+)=[1-9]", pages)))

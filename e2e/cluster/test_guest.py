@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import yaml
 from cluster.builds import built
-from cluster.guest_cluster import NATIVE, NUMA_NODE, VFS, WORKER, GuestCluster, guest_cluster, wait
+from cluster.guest_cluster import FOR_EMULATION, NUMA_NODE, VFS, WORKER, GuestCluster, guest_cluster, wait
 from cluster.guest_workloads import PODS, Workloads, idle_pod, limits_of
 from cluster.kep_rule import LEAST, LOWEST_ID, MOST
 from cluster.multus_setup import ATTACHMENTS, network_status
@@ -26,12 +26,6 @@ from guest.testpmd import MARKER, VF, example, example_pod
 pytestmark = pytest.mark.timeout(1500)
 
 OWN_VFS = {"config": {"resources": [{"name": VF, "sriov": {"drivers": ["vfio-pci"]}}]}}
-FOR_EMULATION = {
-    "config": {"deadline": "10s", "rescanInterval": "5m", "pollInterval": "15s"},
-    "livenessProbe": {"periodSeconds": 60, "timeoutSeconds": 30},
-    "readinessProbe": {"periodSeconds": 15, "timeoutSeconds": 30},
-    "gate": {"nodeSelector": {"kubernetes.io/hostname": NATIVE.name}},
-}
 DATABASE = idle_pod("database", memory="192Mi")
 NODE = f"/api/v1/nodes/{WORKER.name}"
 
