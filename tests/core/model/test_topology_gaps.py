@@ -26,3 +26,17 @@ def test_without_known_sockets_no_numa_node_is_nearer():
     topology = NumaTopology(NODES)
     assert len({topology.gap(0, node) for node in (1, 2, 3)}) == 1
     assert set(topology.neighborhoods.values()) == {()}
+
+
+def test_a_numa_node_without_cpus_is_on_the_socket_of_its_nearest_ones():
+    distances = {a: {b: 10 if a == b else 12 if a // 2 == b // 2 else 32 for b in NODES} for a in NODES}
+    whole = NumaTopology(NODES, distances=distances, sockets=SOCKETS)
+    topology = NumaTopology(NODES, distances=distances, sockets={0: 0, 2: 1, 3: 1})
+    assert topology.gap(0, 1) == topology.gap(1, 0) == topology.gap(2, 3)
+    assert topology.neighborhoods == whole.neighborhoods
+
+
+def test_numa_nodes_without_cpus_that_are_equally_near_to_two_sockets_are_on_neither():
+    """Nor do they share a socket with each other."""
+    topology = NumaTopology(NODES, sockets={0: 0, 2: 1})
+    assert {topology.gap(1, node) for node in (0, 2, 3)} == {topology.gap(0, 2)}
