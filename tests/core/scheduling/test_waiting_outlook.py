@@ -9,9 +9,11 @@ from core.scheduling.labelled_nodes import GPU, devices, pod, view
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import locate
 from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
+from numaplace.core.model.topology import NumaTopology
 from numaplace.core.scheduling.room import Arrival
 from numaplace.core.scheduling.waiting import kept_together, outlook_of
-from numaplace.core.state.view import AlignmentPolicy
+from numaplace.core.state.view import AlignmentPolicy, NodeView
 from numaplace.core.topology_manager.options import PolicyName
 
 NIC = "intel.com/sriov_vf"
@@ -98,3 +100,24 @@ def test_a_pod_on_its_way_leaves_its_planned_numa_node_if_an_equal_pod_has_taken
 def test_devices_that_were_just_allocated_stay_taken_whichever_pods_are_on_their_way(planned):
     node = view((2, 1), granted={GPU: frozenset({"0.2", "1.1", "1.2"})})
     assert judged(pod(2), node, arrivals=[Arrival(pod(1, name="other"), planned)]) == "waits"
+
+
+def four_numa_nodes(hardware, **held):
+    """Return a node of two sockets with equal distances, on which a pod holds these ``gpus`` and ``nics``."""
+    topology = NumaTopology((0, 1, 2, 3), sockets={0: 0, 1: 0, 2: 1, 3: 1})
+    blocks = tuple(DeviceBlock({"gpus": GPU, "nics": NIC}[name], ids) for name, ids in held.items())
+    use = PodUse("ns", "old", (ContainerUse("main", blocks),))
+    return NodeView.of(topology, Allocatable(), [use], devices=hardware)
+
+
+def test_a_pod_waits_for_a_nic_of_its_gpus_socket_although_all_distances_are_equal():
+    hardware = {GPU: devices(1, nodes=((0,), (1,))), NIC: devices(1, nodes=((0,), (2,)))}
+    one = pod_of({GPU: 1, NIC: 1})
+    assert judged(one, four_numa_nodes(hardware, gpus=("0.0",), nics=("0.0",))) == "waits"
+    assert judged(one, four_numa_nodes(hardware, gpus=("0.0",), nics=("1.0",))) == "starts"
+
+
+def test_a_pod_on_its_way_keeps_a_plan_of_several_numa_nodes():
+    """It is planned for 1 + 1 GPUs, although NUMA node 2 would hold both. So NUMA node 2 stays free."""
+    node = four_numa_nodes({GPU: devices(2, nodes=((0,), (1,), (2,)))}, gpus=("0.0", "1.0"))
+    assert judged(pod(2), node, arrivals=[Arrival(pod(2, name="other"), (0, 1))]) == "starts"

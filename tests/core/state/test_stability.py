@@ -7,6 +7,7 @@ from dataclasses import replace
 from core.state.lists import then
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
+from numaplace.core.state.ledger import GRANT_GRACE_SECONDS
 from numaplace.core.state.list_change import ListChange
 from numaplace.core.state.stability import QUIET_SECONDS, StabilityLog
 
@@ -47,6 +48,13 @@ def test_complete_pods_and_pods_that_are_gone_do_not_move():
     node = Node()
     assert node.changing_pods(use("a"), use("b"), at=10, complete=["a"]) == {"b"}
     assert node.changing_pods(use("a"), at=10.1, complete=["a"]) == set()
+
+
+def test_only_a_pod_that_may_request_more_devices_counts_as_under_admission():
+    node = Node()
+    node.changing_pods(use("served", "g0"), use("slow"), at=10)
+    found = node.log.admitting_pods(node.list, may_request=lambda pod: not pod.containers[0].devices)
+    assert found == {("default", "slow"): 10 + GRANT_GRACE_SECONDS}
 
 
 def test_two_of_one_name_are_compared_in_any_order():
