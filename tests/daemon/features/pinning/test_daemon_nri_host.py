@@ -115,6 +115,18 @@ async def test_isolated_cpus_are_for_exclusive_use(node):
     assert node.now(web).cpus == "0,8-11"
 
 
+async def test_a_container_that_gets_isolated_cpus_against_its_needs_is_reported(node):
+    write(node, ISOLATED, "2-7,10-15")
+    async with node.serving("exclusive", nri={"reservedCPUs": "0"}) as served:
+        single, trainer = await whole(node, "single", 1), await whole(node, "trainer", 6)
+        isolated = parse_cpulist("2-7,10-15")
+        assert all(cpus(node, one) & isolated for one in (single, trainer))
+        (degraded,) = (await page(served))["degraded"]
+        assert (degraded["pod"], degraded["reason"]) == ("trainer", "isolated")
+        assert parse_cpulist(degraded["message"].split()[4].rstrip(",")) == cpus(node, trainer) & isolated
+        await served.shows(1, "numaplace_nri_degraded_containers", reason="isolated")
+
+
 async def test_followers_stay_off_isolated_cpus(node):
     write(node, ISOLATED, "4-7,12-15")
     async with node.serving():
