@@ -13,11 +13,13 @@ containers go to the next NUMA node. The binding gate, the webhook that allows o
 to allow such a pod. But a Deployment replaces a rejected pod at once, so the gate would allow several pods
 each second, and all would fail.
 
-A *precedent* is a pod that the gate allowed because the outcome was uncertain, and that the kubelet then
-rejected. The kubelet gives equal pods the same result in the same state, so further pods with the same
-requests (``same_shape``) are denied until the node's allocations change. After any change, one further pod is
+A *precedent* is a pod that the gate allowed, and that the kubelet then rejected. The kubelet gives equal pods
+the same result in the same state. So further pods with the same requests (``same_shape``), whose own outcome
+is uncertain, are denied until the node's allocations change. After any change, one further pod is
 allowed, to find out whether it fits. The model cannot tell which changes matter: in the example, a pod that
 fills the NUMA node makes the next replica fit.
+
+Pinned memory has the same doubt: a restarted kubelet allocates the memory of finished init containers again.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR
+from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR
 from numaplace.core.model.names import PodKey, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.prediction.model import KubeletModel
@@ -45,9 +47,19 @@ limit.
 """
 
 _SAME_STATE = (
-    f"{TOPOLOGY_AFFINITY_ERROR}: the kubelet has rejected a pod with the same requests, and the node's "
-    "allocations have not changed since. Other pods' init containers may hold resources that look free"
+    "the kubelet has rejected a pod with the same requests, and the node's allocations have not changed "
+    "since. Other pods' init containers may hold resources that look free"
 )
+_MANAGERS_ERRORS = ("[memorymanager]", "not enough cpus available")
+
+
+def follows_from_allocations(reason: str, message: str) -> bool:
+    """Return whether a resource manager's rejection recurs as long as the node's allocations are unchanged.
+
+    If no NUMA node has enough memory, the memory manager gives no hints, and fails only in its allocation.
+    The reason is then ``UnexpectedAdmissionError``, as after a device plugin's error, which may not recur.
+    """
+    return reason != UNEXPECTED_ADMISSION_ERROR or any(error in message for error in _MANAGERS_ERRORS)
 
 
 class _Holdings(NamedTuple):
@@ -89,7 +101,7 @@ class Allocations:
 
 @dataclass(frozen=True, slots=True)
 class Precedent:
-    """A pod that the kubelet rejected with ``TopologyAffinityError``, and the allocations at that time.
+    """A pod that the kubelet rejected with ``reason``, and the allocations at that time.
 
     ``announced_seconds`` is the time at which the gate announced the pod.
     """
@@ -97,6 +109,7 @@ class Precedent:
     pod: Pod
     allocations: Allocations
     announced_seconds: float
+    reason: str = TOPOLOGY_AFFINITY_ERROR
 
     def holds(self, allocations: Allocations) -> bool:
         """Return whether the allocations are unchanged. A List may show the rejected pod for a moment."""
@@ -112,6 +125,6 @@ class Precedent:
         """
         if turn.is_certain or not same_shape(pod, self.pod):
             return ""
-        if turn.prediction is not None and turn.prediction.reason == TOPOLOGY_AFFINITY_ERROR:
+        if turn.prediction is not None and turn.prediction.reason == self.reason:
             return turn.prediction.cause
-        return _SAME_STATE
+        return f"{self.reason}: {_SAME_STATE}"
