@@ -244,7 +244,9 @@ class World:
             case "delete" if self.pods:
                 del self.pods[sorted(self.pods)[number % len(self.pods)]]
             case "refused":
-                self.steerer.pod_rejected(replace(Request.of({resource: 1}).pod(), name=f"p{number}"))
+                self.steerer.pod_rejected(
+                    replace(Request.of({resource: 1}).pod(), name=f"p{number}"), "TopologyAffinityError"
+                )
             case "lost":
                 self.checkpoint.written = {GPU: ids} if number % 3 else None
                 self.node_state.kubelet_restarted()

@@ -13,6 +13,7 @@ from numaplace.core.steering.turn import Turn
 from numaplace.daemon.features.steering.turns.precedents import MAX_PRECEDENTS, Precedents
 
 UNCERTAIN = Turn()
+AFFINITY = "TopologyAffinityError"
 
 
 class Daemon:
@@ -31,14 +32,13 @@ class Daemon:
         found = Allocations.of(node.model, node.snapshot(), specs=node.specs(), started_seconds=0)
         return found if self.has_list else None
 
-    def reject(self, name="rejected", *, gib=1, turn=UNCERTAIN):
+    def reject(self, name="rejected", *, gib=1):
         rejected = pod(name, (2, gib, 0))
         self.precedents.announced(rejected)
-        self.precedents.answered(rejected, turn)
-        self.precedents.rejected(rejected.uid)
+        self.precedents.rejected(rejected.uid, AFFINITY)
 
     def denies(self, *, gib=1):
-        return bool(self.precedents.cause_for(pod("next", (2, gib, 0)), UNCERTAIN))
+        return bool(self.precedents.denial(pod("next", (2, gib, 0)), UNCERTAIN))
 
 
 @pytest.fixture
@@ -53,20 +53,21 @@ def test_a_rejection_denies_only_equal_pods_and_makes_the_daemon_read_the_capaci
     daemon.lists.refresh_allocatable.assert_called_once_with()
 
 
-def test_a_pod_that_was_certain_to_fit_is_no_precedent(daemon):
-    daemon.reject(turn=daemon.node.turn(pod("rejected", (2, 1, 0))))
-    assert not daemon.denies()
+def test_a_pod_that_is_certain_to_fit_is_not_denied(daemon):
+    daemon.reject()
+    new = pod("next", (2, 1, 0))
+    assert daemon.precedents.denial(new, daemon.node.turn(new)) is None
 
 
 def test_a_pod_that_was_not_announced_is_no_precedent(daemon):
-    daemon.precedents.rejected("unknown")
+    daemon.precedents.rejected("unknown", AFFINITY)
     assert not daemon.denies()
 
 
 def test_a_rejection_that_is_reported_again_renews_nothing(daemon):
     daemon.reject()
     daemon.node.run(pod("change", (1, 1, 0)))
-    daemon.precedents.rejected("rejected")
+    daemon.precedents.rejected("rejected", AFFINITY)
     assert not daemon.denies()
 
 
@@ -82,7 +83,7 @@ def test_a_precedent_lasts_from_the_announcement_of_its_pod(daemon):
     slow = pod("slow", (2, 1, 0))
     daemon.precedents.announced(slow)
     daemon.now += PRECEDENT_SECONDS - 1
-    daemon.precedents.rejected(slow.uid)
+    daemon.precedents.rejected(slow.uid, AFFINITY)
     assert daemon.denies()
     daemon.now += 1
     assert not daemon.denies()

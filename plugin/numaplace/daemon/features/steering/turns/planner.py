@@ -14,7 +14,7 @@ from functools import partial
 from itertools import count
 
 from numaplace.api.turn import TurnResponse, Verdict
-from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR, UNEXPECTED_ADMISSION_ERROR
+from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import NO_IDS, IdsByResource
 from numaplace.core.model.pod import Pod, PodUid
@@ -138,25 +138,24 @@ class Planner:
             return Turn(refusal=Refusal(Reason.CONTRADICTED))
         return turn
 
-    def denial(self, pod: Pod, turn: Turn, state: ManagersState | StateUnknown) -> m.Denial | None:
-        """Return the reason and the cause if the pod should be denied. ``turn`` was planned on ``state``."""
+    def denial(self, pod: Pod, turn: Turn) -> m.Denial | None:
+        """Return the reason and the cause if the pod should be denied. ``turn`` is its plan."""
         if turn.rejected and turn.prediction is not None:
             return turn.prediction.reason, turn.prediction.cause
-        if cause := self._precedent_for(pod, turn, state):
-            return TOPOLOGY_AFFINITY_ERROR, cause
+        if denial := self._by_precedent(pod, turn):
+            return denial
         # A strict placement.policy rejects in GetPreferredAllocation, so it only affects pods that request
         # a resource that numaplace publishes.
         if grants_of(pod.in_order, self._context.probe.model) and (cause := self._context.rejection(pod)):
             return UNEXPECTED_ADMISSION_ERROR, cause
         return None
 
-    def _precedent_for(self, pod: Pod, turn: Turn, state: ManagersState | StateUnknown) -> str:
-        if isinstance(state, StateUnknown):
-            return ""
-        cause = self.precedents.cause_for(pod, turn)
-        # A *precedent* is an equal pod that the kubelet has just rejected (``core.steering.precedent``).
-        # Ignore it if the model has proved wrong, because the kubelet's state may then have changed unseen.
-        return "" if cause and self.contradiction.check() else cause
+    def _by_precedent(self, pod: Pod, turn: Turn) -> m.Denial | None:
+        # A *precedent* is an equal pod that the kubelet has just rejected (``core.steering.precedent``). It
+        # counts even if the state is unknown: the rejected pod's own devices often make it so. Ignore it if
+        # the model may be wrong, because the kubelet's state may then have changed unseen.
+        denial = self.precedents.denial(pod, turn)
+        return None if denial and (self._suspension.untested() or self.contradiction.check()) else denial
 
 
 def _merges_quickly(model: KubeletModel) -> bool:

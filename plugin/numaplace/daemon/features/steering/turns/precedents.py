@@ -1,20 +1,18 @@
-"""Remembers the pods that the kubelet has rejected, and whose rejection numaplace could not predict.
+"""Remembers the pods that the binding gate has allowed, and that the kubelet has then rejected.
 
-The *binding gate*, a webhook, asks the daemon whether a pod may be bound. A pod is *uncertain* if the daemon
-could not predict with certainty whether the kubelet would admit it. If the kubelet rejects an uncertain pod,
-that pod becomes a *precedent* (``core.steering.precedent``): the gate denies further pods with the same
-requests.
-
-To *withhold* topology is to publish free devices without their NUMA nodes, so that the kubelet chooses other
-NUMA nodes.
+The *binding gate*, a webhook, asks the daemon whether a pod may be bound. A rejected pod becomes a
+*precedent* (``core.steering.precedent``): the gate denies further pods with the same requests, unless the
+daemon can predict with certainty that they fit.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
+from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.steering.precedent import Allocations, Precedent
+from numaplace.core.steering.queue.messages import Denial
 from numaplace.core.steering.turn import Turn, same_shape
 from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.util.recent import Recent
@@ -27,12 +25,12 @@ The number is small because each pod in a burst is compared with all precedents.
 
 
 class Precedents:
-    """Tracks the uncertain pods, and makes a precedent of each that the kubelet rejects.
+    """Makes a precedent of each announced pod that the kubelet rejects.
 
-    A pod that was bound without any prediction counts as uncertain. A pod whose prediction was certain never
-    becomes a precedent. If the kubelet unexpectedly rejects it, the cause is transient.
+    That includes a pod that was predicted to fit. For example, a new daemon may predict before it has read
+    the specs of the running pods, and so overlook their init containers.
 
-    An uncertain pod can have a transient cause too: while a device plugin restarts, the kubelet has none of
+    A rejection can have a transient cause: while a device plugin restarts, the kubelet has none of
     its devices. The daemon's copy of the capacity may be too old to show that. So it reads the capacity again
     after each rejection, and the missing devices end the precedent as any change does. If the plugin has
     returned even before that, its new socket ends the precedent.
@@ -42,27 +40,42 @@ class Precedents:
 
     def __init__(self, context: SteeringContext, allocations: Callable[[], Allocations | None]) -> None:
         self._context, self._allocations = context, allocations
-        # Maps the UID of each uncertain pod to the pod and the time of its announcement.
-        self._uncertain = Recent[PodUid, tuple[Pod, float]](limit=256)
+        # Maps the UID of each announced pod to the pod and the time of its announcement.
+        self._announced = Recent[PodUid, tuple[Pod, float]](limit=256)
         self._precedents: list[Precedent] = []
+        self._presumed: set[PodUid] = set()
 
     def announced(self, pod: Pod) -> None:
-        """Note a pod that the gate may bind. The pod is uncertain, unless ``answered`` says otherwise."""
-        self._uncertain.put(pod.uid, (pod, self._context.clock()))
+        """Note a pod that the gate may bind."""
+        self._announced.put(pod.uid, (pod, self._context.clock()))
 
-    def answered(self, pod: Pod, turn: Turn) -> None:
-        if turn.is_certain:
-            self._uncertain.pop(pod.uid, None)
+    def vanished(self, pod: Pod) -> None:
+        """Presume that the kubelet has rejected the pod, until the API server reports the pod's end.
 
-    def rejected(self, uid: PodUid) -> None:
-        """Note a ``TopologyAffinityError`` that withheld topology cannot have caused."""
-        uncertain = self._uncertain.pop(uid, None)
-        if uncertain is None or (allocations := self._allocations()) is None:
-            return
-        pod, announced_seconds = uncertain
-        others = [one for one in self._precedents if not same_shape(one.pod, pod)]
-        self._precedents = [*others, Precedent(pod, allocations, announced_seconds)][-MAX_PRECEDENTS:]
-        self._context.lists.refresh_allocatable()
+        The memory manager rejects a pod after its devices and markers were allocated. The next List lacks the
+        pod, which ends its turn. An equal pod that waits for its turn would be allowed before the API server
+        reports the rejection.
+        """
+        if self._is_active(pod) and (announced := self._announced.get(pod.uid)):
+            self._presumed.add(pod.uid)
+            self._add(*announced, UNEXPECTED_ADMISSION_ERROR)
+
+    def rejected(self, uid: PodUid, reason: str) -> None:
+        """Note a rejection that follows from the node's allocations, and not from withheld topology."""
+        self._presumed.discard(uid)
+        if announced := self._announced.pop(uid, None):
+            self._add(*announced, reason)
+            self._context.lists.refresh_allocatable()
+
+    def _add(self, pod: Pod, announced_seconds: float, reason: str) -> None:
+        if (allocations := self._allocations()) is not None:
+            others = [one for one in self._precedents if not same_shape(one.pod, pod)]
+            precedent = Precedent(pod, allocations, announced_seconds, reason)
+            self._precedents = [*others, precedent][-MAX_PRECEDENTS:]
+
+    def _is_active(self, pod: Pod) -> bool:
+        known = self._context.announced.pods.get(pod.key)
+        return known is not None and known.uid == pod.uid
 
     def follow(self) -> None:
         """Forget the precedents that have expired, or after which the node has changed."""
@@ -77,13 +90,17 @@ class Precedents:
             and plugin_started_seconds < one.announced_seconds
             and allocations is not None
             and one.holds(allocations)
+            and (one.pod.uid not in self._presumed or self._is_active(one.pod))
         ]
+        self._presumed &= {one.pod.uid for one in self._precedents}
 
     def has_one_for(self, pod: Pod) -> bool:
         return any(same_shape(one.pod, pod) for one in self._precedents)
 
-    def cause_for(self, pod: Pod, turn: Turn) -> str:
-        """Return why the kubelet would reject the pod as it did an earlier one; empty without a precedent."""
+    def denial(self, pod: Pod, turn: Turn) -> Denial | None:
+        """Return the reason and the cause if the kubelet would reject the pod as it did an earlier one."""
         if self.has_one_for(pod):
             self.follow()
-        return next(filter(None, (one.cause_for(pod, turn) for one in self._precedents)), "")
+        return next(
+            ((one.reason, cause) for one in self._precedents if (cause := one.cause_for(pod, turn))), None
+        )

@@ -132,8 +132,11 @@ class Shell:
     def _report_end(self, ended: m.ReportEnd) -> None:
         if ended.may_orphan_grants:
             self._context.node.pod_lost()
-        if ended.entry.by_gate:
-            self._report.ended(ended.entry, TurnEnd(ended.end))
+        entry = ended.entry
+        if ended.end is m.End.GONE and not (entry.plan and entry.plan.turn.is_certain):
+            self._planner.precedents.vanished(entry.pod)
+        if entry.by_gate:
+            self._report.ended(entry, TurnEnd(ended.end))
 
     async def _run(self, task: m.Task) -> None:
         try:
@@ -168,7 +171,7 @@ class Shell:
         planner, pod = self._planner, job.entry.pod
         turn = await planner.plan(pod, job.state, until_seconds=job.entry.until, stale=job.stale)
         name_conflict = pod.key in self._context.state.listed.entries
-        denial = planner.denial(pod, turn, job.state)
+        denial = planner.denial(pod, turn)
         return m.Planned(turn, grants_of(pod.in_order, self._context.model), denial, name_conflict)
 
     async def _read(self) -> m.StateRead | m.StateUnavailable:
@@ -186,7 +189,7 @@ class Shell:
         if not isinstance(state, StateUnknown):
             return m.StateRead(state)
         waiting = (one.pod for one in self.queue.waiting)
-        denials = {pod.uid: denial for pod in waiting if (denial := planner.denial(pod, Turn(), state))}
+        denials = {pod.uid: denial for pod in waiting if (denial := planner.denial(pod, Turn()))}
         return m.StateUnavailable(planner.off() or Refusal(Reason.STATE_UNKNOWN, what=state.what), denials)
 
     async def _look_up(self) -> m.LookedUp:

@@ -67,11 +67,10 @@ class Verdicts:
             return response_of(m.Verdict(unsteered))
         if check:
             return response_of(await self._check(pod, wait_seconds))
-        until_seconds, precedents = self._context.clock() + wait_seconds, self._planner.precedents
-        precedents.announced(pod)
+        until_seconds = self._context.clock() + wait_seconds
+        self._planner.precedents.announced(pod)
         verdict = await self._denial_ahead_of_queue(pod, wait_seconds * AHEAD_SHARE)
         verdict = verdict or await self._queued(pod, max(until_seconds - self._context.clock(), 0.0))
-        precedents.answered(pod, verdict.turn)
         # Any other pod is expected by the queue, and misses its turn only by being overdue.
         self._report.missed.announced(pod, _NO_TURNS if verdict.turn.refusal == _NO_TURNS else OUT_OF_TIME)
         return response_of(verdict)
@@ -129,7 +128,7 @@ class Verdicts:
                 turn = await planner.plan(pod, state, until_seconds=until_seconds)
         except (PeerError, TimeoutError):
             return m.Verdict(Turn(refusal=NO_PREDICTION))
-        return m.Verdict(replace(turn, steps=()), planner.denial(pod, turn, state))
+        return m.Verdict(replace(turn, steps=()), planner.denial(pod, turn))
 
     async def drain(self) -> None:
         """Wait for the pods that the kubelet would reject if the daemon exited now."""
