@@ -48,6 +48,7 @@ class DecidingNode:
 
     def __init__(self, layout, *, used="", hives=(), plugins=None, strategy="most-allocated", **settings):
         devices, plugins = _devices(layout, hives), plugins or {}
+        self.devices = devices
         blocks = tuple(
             DeviceBlock(name, (id_,), devices[name][id_].nodes)
             for name in devices

@@ -17,13 +17,14 @@ from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.managers.kubelet import DeviceProvider
 from numaplace.core.model.device import Device
 from numaplace.core.model.mask import mask_of, nodes_of
-from numaplace.core.model.names import NO_IDS, DeviceId, Ids, IdsByResource, ResourceName, Strategy
+from numaplace.core.model.names import NO_IDS, Amounts, DeviceId, Ids, IdsByResource, ResourceName, Strategy
 from numaplace.core.model.pairs import leading_resources
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.index import DeviceIndex, index_devices
 from numaplace.core.placement.pick import pick_devices
+from numaplace.core.state.doubts import Doubts
 from numaplace.core.topology_manager.hint import Hint
 
 HOLDER = PodUid("numaplace.others")
@@ -39,6 +40,7 @@ class ResourceDevices:
     - ``index`` is an existing index of ``devices``, which saves building one.
     - ``fixed`` is true if another plugin or DRA has already chosen the pod's devices. The topology hints then
       come from the chosen devices, and not from the requests in the pod's spec.
+    - ``doubtful`` is the resource's entry in ``Doubts.ranked``.
     """
 
     devices: Mapping[DeviceId, Device]
@@ -47,6 +49,7 @@ class ResourceDevices:
     index: DeviceIndex | None = None
     fixed: bool = False
     kind: DeviceKind = DeviceKind.OTHER
+    doubtful: tuple[tuple[DeviceId, int], ...] = ()
 
     def indexed(self) -> DeviceIndex:
         return index_devices(self.devices.values()) if self.index is None else self.index
@@ -93,6 +96,8 @@ class PlannedDevices(DeviceProvider):
         self._by_container = held
         self._strategy_of = strategy_of
         self._affinity = 0
+        self._doubts = Doubts({name: one.doubtful for name, one in self._requested.items() if one.doubtful})
+        self._last_request: Amounts = {}
         self._held: dict[ResourceName, Ids] = {}
         planned = held.keys() & {container.name for container in pod.in_order}
         for resource, known in sorted(self._requested.items()):
@@ -146,7 +151,20 @@ class PlannedDevices(DeviceProvider):
             self.leaders(container)
         )
 
+    def doubt(self, mask: int) -> tuple[float, ...]:
+        """Return the ``Doubts.cost`` of this mask for the request of the latest hints."""
+
+        def free(name: ResourceName) -> int:
+            devices = self._requested[name].devices
+            return sum(devices[id_].mask & mask != 0 for id_ in self.manager.free(name))
+
+        return self._doubts.cost(mask, self._last_request, free=free)
+
+    def _note_request(self, amounts: Amounts) -> None:
+        self._last_request = {name: n for name, n in amounts.items() if not self._held.get(name)}
+
     def container_hints(self, pod: Pod, container: Container) -> Hints:
+        self._note_request(container.limits)
         return {**super().container_hints(pod, container), **self._fixed_hints([container])}
 
     def _fixed_hints(self, containers: Collection[Container]) -> Hints:
@@ -160,6 +178,7 @@ class PlannedDevices(DeviceProvider):
 
     def pod_hints(self, pod: Pod) -> Hints:
         """Return the pod's hints. Unlike in the kubelet, the pod may hold just a part of its request."""
+        self._note_request(pod.effective_limits)
         hints = dict(super().pod_hints(pod))
         for resource, held in self._held.items():
             if held and hints.get(resource) == []:

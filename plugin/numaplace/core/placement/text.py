@@ -12,6 +12,8 @@ from numaplace.core.placement.reasons import MaskChoice, Near, Placement, Placem
 from numaplace.core.topology_manager.compare import Rule
 
 MAX_PAIRS = 4
+FAILED_POD = "hardware on which a pod has just failed"
+LEFT_OUT = f"{FAILED_POD} came last"
 VENDORS_CHOICE = "; the vendor plugin chose among the devices there"
 VENDOR_FAILED = {
     VendorChoice.LATE: "; numaplace chose because the vendor plugin did not respond in time",
@@ -32,6 +34,7 @@ BEST_MASK = {
     Near.LINKED_GPUS: "{} keeps the most linked GPUs together",
     Near.CPUS: "{} has the most free CPUs for the container",
     Near.DISTINCT_PORTS: "{} has free VFs on the most ports",
+    Near.LESS_DOUBTFUL: f"{{}}, because {LEFT_OUT}",
 }
 """The sentences that ``why`` uses if the devices' PCI positions decided the choice of NUMA nodes.
 
@@ -62,6 +65,10 @@ def why(placement: Placement) -> str:
     sentence = _why_mask(placement)
     if placement.near is not None and placement.near is not placement.choice.reasons.near:
         sentence += NEAR[placement.near]
+    if not placement.doubtful.isdisjoint(placement.ids):
+        sentence += f"; it got {FAILED_POD}, because no other was as well placed"
+    elif placement.doubtful and LEFT_OUT not in sentence:
+        sentence += f"; {LEFT_OUT}"
     if placement.moved_to is not None:
         cause = "the vendor plugin chose" if placement.by_vendor else "the least busy cards are on"
         preferred = numa_text(placement.choice.mask)

@@ -141,6 +141,7 @@ class Limits:
             and not (stock.in_use or stock.unhealthy)
             and not (is_memory(resource) and self._with_pinned_memory)
             and resource not in self._room.claimable
+            and resource not in self._room.with_gap
             and self._policy is not PolicyName.SINGLE_NUMA_NODE
         )
 
@@ -153,7 +154,8 @@ class Limits:
         amount = stock.largest_aligned(order)
         # The scheduler does not know the CPUs and memory that numaplace reserves under NRI.
         scheduler_checks = not self._attracts_pods and not (self._nri and resource in COMPUTE)
-        if amount >= stock.total_free and scheduler_checks:
+        # Nor does it know that a failed pod's devices count as used.
+        if amount >= stock.total_free and scheduler_checks and resource not in self._room.with_gap:
             return UNLIMITED
         return _in_label_units(resource, amount)
 

@@ -89,6 +89,13 @@ class Stock:
             self.anywhere -= taken
         return by_node
 
+    def leave_out(self, nodes: Sequence[int]) -> None:
+        """Count one free device as used. It is on these NUMA nodes, or on none."""
+        self.anywhere -= not nodes
+        for node in self.free.keys() & nodes:
+            self.free[node] -= 1
+            self.in_use.add(node)
+
     def _sizes(self) -> list[int]:
         return sorted((size + self.unhealthy[node] for node, size in self.capacity.items()), reverse=True)
 

@@ -19,10 +19,10 @@ then passed on unchanged again.
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Collection, Container, Mapping
 from dataclasses import dataclass, field
 
-from numaplace.core.model.names import NO_IDS, PodKey
+from numaplace.core.model.names import NO_IDS, PodKey, ResourceName
 from numaplace.core.model.pod import PodUid
 from numaplace.core.model.podresources import ContainerUse, PodUse
 from numaplace.core.state.admission import has_cpus_or_memory
@@ -36,6 +36,18 @@ class Phases:
 
     active: Container[PodKey] = frozenset()
     ended: Mapping[PodKey, PodUid] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Ended:
+    """A pod whose end the API server has just reported.
+
+    ``failed`` is true if a container has failed, and the pod was neither deleted, evicted nor rejected.
+    """
+
+    key: PodKey
+    failed: bool = False
+    requested: Collection[ResourceName] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -70,13 +70,12 @@ InFlight = Mapping[ResourceName, Mapping[DeviceId, Grant]]
 
 @dataclass(frozen=True, slots=True)
 class GrantLedger:
-    """An immutable record of the grants in flight, the two latest grants, and when devices were freed.
+    """An immutable record of the grants in flight, the latest grant, and when devices were freed.
 
     An Allocate call with the ids of the preceding GetPreferredAllocation response is for the same pod.
     """
 
     latest: Grant | None = None
-    previous: Grant | None = None
     _preference: Grant | None = None
     _grants: InFlight = field(default_factory=dict)
     _freed: Mapping[ResourceName, Mapping[DeviceId, float]] = field(default_factory=dict)
@@ -124,7 +123,6 @@ class GrantLedger:
             grant = replace(grant, pod=pod, may_reuse=True)
         return GrantLedger(
             latest=grant,
-            previous=self.latest,
             _grants={
                 **self._grants,
                 resource: {**self._grants.get(resource, {}), **dict.fromkeys(grant.ids, grant)},

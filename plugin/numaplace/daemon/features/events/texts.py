@@ -19,7 +19,7 @@ from numaplace.core.model.prices import DELETION_PRICE
 from numaplace.core.model.text import listed
 from numaplace.core.placement.pairs import Pair
 from numaplace.core.placement.reasons import Placement
-from numaplace.core.placement.text import numa_text, pairs_text, why
+from numaplace.core.placement.text import FAILED_POD, LEFT_OUT, numa_text, pairs_text, why
 from numaplace.core.state.misaligned import Misaligned
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.view import NodeView
@@ -210,6 +210,10 @@ def _reasons(
             of_pairs.append((rank, f"{block.resource}: {reason}; "))
     if pairs:
         sentences.append(f"{min(of_pairs)[1] if of_pairs else ''}matched {pairs_text(pairs)}")
+    # Steering and NRI choose the NUMA nodes before the call, whose offer may then lack the doubtful devices.
+    has_doubts = any(block.resource in snapshot.doubts.ranked for block in blocks)
+    if has_doubts and not any(FAILED_POD in one for one in sentences):
+        sentences.append(LEFT_OUT.capitalize())
     return sentences
 
 

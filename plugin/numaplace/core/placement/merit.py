@@ -1,0 +1,56 @@
+"""Measures how well a container is placed with some devices, apart from the strategy.
+
+Other devices may replace doubtful ones (``core.state.doubts``) only if they are as good in every measure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from operator import ge
+
+from numaplace.core.model.links import linked_pairs
+from numaplace.core.model.located import Located
+from numaplace.core.model.mask import is_subset, width
+from numaplace.core.model.names import DeviceId
+from numaplace.core.placement.call import DeviceRequest, PlacementContext
+from numaplace.core.placement.index import DeviceIndex
+from numaplace.core.placement.leading import leader_search, local_cpus
+from numaplace.core.placement.matching import Matcher, Network
+from numaplace.core.placement.numa_nodes import is_bond, needs_met
+from numaplace.core.placement.partners import Follows, Leads, port_uses_of
+from numaplace.core.topology_manager.numa import average_distance
+
+Merit = Sequence[float | tuple[float, ...]]
+"""Several measures; more is better in each."""
+
+
+def is_as_good(merit: Merit, other: Merit) -> bool:
+    return all(map(ge, merit, other))
+
+
+def merit_of_set(ids: Sequence[DeviceId], index: DeviceIndex, located: Located) -> Merit:
+    """Measure what the devices are to each other: few NUMA nodes, direct links, and distinct cards."""
+    cards = {located.sharing.card.get(one, one) for one in ids}
+    return -width(index.mask_of(ids)), linked_pairs(ids, located.direct_links), len(cards)
+
+
+def merit_of(ids: Sequence[DeviceId], request: DeviceRequest, context: PlacementContext) -> Merit:
+    """Also measure what the devices are to the container. ``ids`` include the must-include devices."""
+    index, topology, role = context.index, context.topology, context.role
+    mask, must_include = index.mask_of(ids), frozenset(request.must_include)
+    pools = context.located.by_port(frozenset(ids) - must_include)
+    is_aligned = is_subset(mask, request.strict_mask)
+    if isinstance(role, Follows):
+        port_uses = port_uses_of(context.located, role.allocated | must_include, pools)
+        network = Network(port_uses, len(ids) - len(must_include))
+        matcher = Matcher(topology, [network], size=sum(one.allocated for one in role.leaders))
+        return is_aligned, matcher.best(role.leaders).worth, -width(mask)
+    leads = isinstance(role, Leads) or local_cpus(request)
+    search = leader_search(request, context, pools, sets={}) if leads else None
+    return (
+        is_aligned,
+        *merit_of_set(ids, index, context.located),
+        -average_distance(topology.by_gaps, mask) if mask and context.options.prefer_closest else 0,
+        len({index.group.get(one) for one in ids}) if is_bond(request, context) else 0,
+        *needs_met(request, context, search, mask),
+    )

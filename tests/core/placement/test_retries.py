@@ -1,0 +1,250 @@
+"""A retry escapes a broken device, and no pod is placed worse for it."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import pytest
+from deciding_node import GPU, VF, DecidingNode
+from effort import part
+from numaplace.core.model.device import Device
+from numaplace.core.model.names import MARKER
+from numaplace.core.model.observation import Observation
+from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
+from numaplace.core.placement.index import index_devices
+from numaplace.core.placement.text import why
+from numaplace.core.scheduling.labels import fit_labels
+from numaplace.core.state.doubts import DOUBT_SECONDS
+from numaplace.core.state.node_state import NodeState
+from numaplace.core.state.view import NodeView
+
+TWO_BY_FOUR = ["G G G G", "G G G G"]
+PAIRED = ["(GN) (GN)", "(GN) (GN)"]
+GOALS = pytest.mark.parametrize("strategy", ["most-allocated", "least-allocated"])
+
+
+class Node(DecidingNode):
+    """A node on which pods start and end. ``used`` are the devices of a pod that keeps running."""
+
+    def __init__(self, layout, *, used="", slices=0, **more):
+        super().__init__(layout, **more)
+        if slices:
+            self.devices[GPU] = {
+                f"GPU-{name[1:]}::{n}": replace(one, id=f"GPU-{name[1:]}::{n}")
+                for name, one in self.devices[GPU].items()
+                for n in range(slices)
+            }
+        self.state, self.pods, self.now = NodeState(self.facts.topology), {}, 0.0
+        for name, devices in self.devices.items():
+            self.state = self.state.with_devices(name, devices.values())
+        gpus = replace(
+            self.facts.resources[GPU],
+            index=index_devices(self.devices[GPU].values()),
+            sharing=self.state.located[GPU].sharing,
+        )
+        self.facts = replace(self.facts, resources={**self.facts.resources, GPU: gpus})
+        self.hold("other", used)
+
+    def list(self, *, after=1.0):
+        self.now += after
+        pods = tuple(
+            PodUse("default", name, (ContainerUse("main", held),)) for name, held in self.pods.items()
+        )
+        self.state = self.state.observed(Observation(pods, Allocatable(), self.now))
+        self.facts = replace(self.facts, snapshot=self.state.snapshot(), located=self.state.located)
+
+    def hold(self, name, ids):
+        held = {resource: sorted(self.devices[resource].keys() & ids.split()) for resource in self.devices}
+        self.pods[name] = tuple(DeviceBlock(resource, tuple(ids)) for resource, ids in held.items() if ids)
+        self.list()
+
+    def end(self, name, *, failed=True, requested=()):
+        self.pods.pop(name, None)
+        self.list()
+        key = ("default", name)
+        self.state = self.state.pod_ended(key, failed=failed, requested=requested, now_seconds=self.now)
+        self.list()
+
+    def fails_on(self, ids, name="failed"):
+        self.hold(name, ids)
+        self.end(name)
+
+    def attempts(self, resource, size, *, broken, **more):
+        """Return the devices of a Job's attempts, up to the first that runs. Its pods have the same name."""
+        found = []
+        while len(found) < 7:
+            found.append(self.ids(resource, size, **more))
+            if not any(one.startswith(tuple(broken.split())) for one in found[-1].split()):
+                break
+            self.state = self.state.granted(resource, found[-1].split(), now_seconds=self.now)
+            self.fails_on(found[-1])
+        return found
+
+    def labels(self):
+        labels = fit_labels(NodeView.of_state(self.state))
+        return {key.split(".example")[0]: int(value) for key, value in labels.items() if key.endswith("/gpu")}
+
+
+@pytest.mark.parametrize(
+    ("strategy", "used", "size", "broken", "attempts"),
+    [
+        pytest.param("most-allocated", "G0 G1 G2", 1, "G3", ["G3", "G4"], id="the tightest gap"),
+        pytest.param("least-allocated", "G0 G1 G2 G4 G5 G6", 1, "G3", ["G3", "G7"], id="a tie under spread"),
+        pytest.param("most-allocated", "G0 G1", 1, "G2 G3", ["G2", "G3", "G4"], id="two broken GPUs"),
+        pytest.param("most-allocated", "G0 G1", 2, "G3", ["G2 G3", "G4 G5"], id="one of two GPUs"),
+        pytest.param(
+            "most-allocated", "G3 G4 G5 G6", 2, "G1", ["G0 G1", "G1 G2", "G0 G2"], id="only one spare GPU"
+        ),
+        pytest.param("most-allocated", "G0 G1 G4 G5 G6", 2, "G3", ["G2 G3"] * 7, id="no pod is split"),
+        pytest.param("most-allocated", "G0 G1 G2 G4 G5 G6 G7", 1, "G3", ["G3"] * 7, id="nothing is refused"),
+    ],
+)
+def test_gpus(strategy, used, size, broken, attempts):
+    assert Node(TWO_BY_FOUR, used=used, strategy=strategy).attempts(GPU, size, broken=broken) == attempts
+
+
+def test_a_retry_leaves_the_port_of_its_vf():
+    assert Node(["N N", "N N"]).attempts(VF, 1, broken="N0") == ["N0.0", "N1.0"]
+
+
+def test_a_bond_keeps_its_two_ports():
+    node = Node(["N N"])
+    node.fails_on("N0.0")
+    assert node.ids(VF, 2) == "N0.1 N1.0"
+
+
+@GOALS
+@pytest.mark.parametrize("has_preference", [False, True])
+def test_a_retry_leaves_the_card_of_its_time_slice(strategy, has_preference):
+    """The failed pod's card is the least busy one, and the plugin insists on that."""
+    node = Node(["G G"], slices=3, used="GPU-1::0", strategy=strategy, plugins={GPU: "vendor"})
+    respond = (lambda call: sorted(call.available)[:1]) if has_preference else lambda _: None
+    assert node.attempts(GPU, 1, broken="GPU-0", respond=respond) == ["GPU-0::0", "GPU-1::1"]
+
+
+def test_a_plugin_that_ignores_the_order_is_called_again_without_the_doubtful_gpus():
+    node = Node(TWO_BY_FOUR, plugins={GPU: "vendor"})
+    found = node.attempts(GPU, 2, broken="G0", respond=lambda call: sorted(call.available)[:2])
+    assert found == ["G0 G1", "G2 G3"]
+
+
+def test_a_plugin_may_not_split_a_pod_for_it():
+    node = Node(TWO_BY_FOUR, used="G2", plugins={GPU: "vendor"})
+    node.fails_on("G0 G1")
+    assert node.ids(GPU, 2, respond=lambda call: sorted(call.available)[:2]) == "G0 G1"
+
+
+def test_linked_gpus_count_more():
+    node = Node(["G G G G G G"], hives=["G0 G1", "G2 G3", "G4 G5"], used="G2 G4")
+    node.fails_on("G0 G1")
+    assert node.ids(GPU, 2) == "G0 G1"
+
+
+def test_a_gpu_and_its_vf_move_together_whichever_is_requested_first():
+    node = Node(PAIRED, used="G0 N0.0")
+    node.fails_on("G1 N1.0")
+    assert (node.ids(GPU, 1, pending={VF: 1}), node.ids(VF, 1, pending={GPU: 1})) == ("G2", "N2.0")
+
+
+def test_a_vf_stays_beside_its_gpu():
+    node = Node(PAIRED)
+    node.fails_on("N0.0")
+    assert node.ids(VF, 1, allocated={GPU: frozenset({"G0"})}, allocated_mask=1) == "N0.1"
+
+
+def test_a_gpu_stays_beside_its_nic():
+    node = Node(["(GN) G"])
+    node.fails_on("G0")
+    placement = node.decide(GPU, 1, pending={VF: 1})
+    assert placement.ids == ("G0",)
+    assert why(placement).endswith("a pod has just failed, because no other was as well placed")
+
+
+def test_the_reason():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G2")
+    node.fails_on("G3")
+    assert why(node.decide(GPU, 1)) == "NUMA 1, because hardware on which a pod has just failed came last"
+
+
+def test_the_gap_counts_as_used_and_attracts_no_pod_until_the_time_runs_out():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G2 G4 G5 G6 G7")
+    before = node.labels()
+    assert (before["leftover"], before["free.aligned"]) == (1, 1)
+    node.fails_on("G3")
+    assert node.labels() == {"free.aligned": 0, "free.first": 0}
+    node.list(after=DOUBT_SECONDS)
+    assert node.labels() == before
+
+
+def test_all_slices_of_the_card_count_as_used():
+    node = Node(["G G"], slices=3)
+    node.fails_on("GPU-0::0")
+    assert node.labels()["free.aligned"] == 3
+
+
+def test_a_pod_that_has_used_the_devices_again_clears_them():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G2")
+    node.fails_on("G3")
+    node.hold("next", "G3")
+    node.end("next", failed=False)
+    assert node.ids(GPU, 1) == "G3"
+
+
+def test_a_pod_is_not_blamed_for_the_devices_of_an_earlier_pod_of_its_name():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G2")
+    node.hold("worker", "G3")
+    node.end("worker", failed=False)
+    node.fails_on("G7", "worker")
+    assert node.ids(GPU, 1) == "G3"
+
+
+def test_the_api_server_may_report_the_failure_before_the_kubelet_releases_the_devices():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G2")
+    node.hold("failed", "G3")
+    node.state = node.state.pod_ended(("default", "failed"), failed=True, requested=(), now_seconds=node.now)
+    node.state = node.state.kubelet_restarted(now_seconds=node.now)
+    node.list()
+    del node.pods["failed"]
+    node.list()
+    assert node.ids(GPU, 1) == "G4"
+
+
+def test_a_pod_that_no_list_has_shown_gets_the_latest_grant_without_a_pod():
+    """The kubelet lists no init container, and may call Allocate without GetPreferredAllocation."""
+    node = Node(TWO_BY_FOUR, used="G0 G1 G2")
+    node.state = node.state.granted(GPU, ["G3"], now_seconds=node.now)
+    node.list(after=60)
+    node.end("quick", requested=[GPU])
+    assert node.ids(GPU, 1) == "G4"
+
+
+@pytest.mark.parametrize(("resource", "nodes"), [(MARKER, (0,)), ("example.com/fuse", ())])
+def test_a_pod_without_hardware_does_not_count(resource, nodes):
+    node = Node(TWO_BY_FOUR, used="G0 G1 G2")
+    node.devices[resource] = {"x": Device("x", nodes, kind=DeviceKind.OTHER)}
+    node.state = node.state.with_devices(resource, node.devices[resource].values())
+    node.fails_on("G3")
+    node.fails_on("x", "database")
+    assert node.state.snapshot().doubts.gap == {GPU: {"G3"}}
+
+
+@GOALS
+@pytest.mark.parametrize("seed", range(part(60)))
+def test_no_pod_spans_more_numa_nodes_and_a_retry_escapes_if_it_can(strategy, seed):
+    chance = random.Random(seed)
+    gpus = [f"G{n}" for n in range(8)]
+    used, size = chance.sample(gpus, chance.randint(0, 4)), chance.choice([1, 1, 2, 3])
+    node = Node(TWO_BY_FOUR, used=" ".join(used), strategy=strategy)
+
+    def numa_nodes(ids):
+        return {gpus.index(one) // 4 for one in ids.split()}
+
+    first = node.ids(GPU, size)
+    broken = chance.choice(first.split())
+    attempts = node.attempts(GPU, size, broken=broken)
+    assert {len(numa_nodes(one)) for one in attempts} == {len(numa_nodes(first))}
+    sound = [set(half) - {*used, broken} for half in (gpus[:4], gpus[4:])]
+    if max(map(len, sound)) >= size:
+        assert len(attempts) <= size + 1

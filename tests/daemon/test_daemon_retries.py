@@ -1,0 +1,131 @@
+"""The daemon learns of a failed pod from the API server, and its retry gets other devices."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+import pytest
+from cluster_site import NODE, connected, created, env_of, known, settled
+from daemon_site import GPU, MACHINE, VF, build_site, http_anywhere, pod, until
+from doubles.runtime import FakeRuntime
+from nri_site import PATIENT_RUNTIME, Node
+from numaplace.adapters.host.host import parse_cpulist
+from numaplace.core.state.doubts import DOUBT_SECONDS
+from numaplace.demo.emulator import ContainerSpec
+
+PACK = {"strategy": "most-allocated"}
+FAILED = {"phase": "Failed"}
+
+
+async def start(site, api, served, name, devices):
+    created(api, name, devices)
+    await known(served, name)
+    return await site.admit(name, devices)
+
+
+async def end(site, api, served, name, status, **metadata):
+    """End the pod in the kubelet, report its status, and delete it at once."""
+    await site.kubelet.remove(pod(name))
+    metadata |= {"namespace": "default", "name": name, "uid": f"uid-{name}"}
+    api.put({"metadata": metadata, "spec": {"nodeName": NODE, "containers": []}, "status": status})
+    api.delete("default", name)
+    await until(lambda: not served.knows(name))
+
+
+async def placed_event(api, name):
+    def found():
+        events = map(str, [*api.events.values()])
+        return next((one for one in events if f"uid-{name}" in one and "NUMAPlaced" in one), "")
+
+    return await until(found)
+
+
+@pytest.mark.parametrize(("resource", "others"), [(GPU, 3), (VF, 7)])
+@pytest.mark.parametrize(
+    ("status", "metadata", "escapes"),
+    [
+        pytest.param(FAILED, {}, True, id="failed"),
+        pytest.param({"phase": "Succeeded"}, {}, False, id="succeeded"),
+        pytest.param(FAILED, {"deletionTimestamp": "2026-01-01T00:00:00Z"}, False, id="deleted"),
+        pytest.param({**FAILED, "reason": "Evicted"}, {}, False, id="evicted"),
+        pytest.param({**FAILED, "reason": "UnexpectedAdmissionError"}, {}, False, id="rejected"),
+        pytest.param({"phase": "Running"}, {}, False, id="deleted while its container restarts"),
+    ],
+)
+async def test_only_a_pod_that_fails_by_itself_counts(site, api, resource, others, status, metadata, escapes):
+    async with connected(site, api, **PACK) as served:
+        await start(site, api, served, "others", {resource: others})
+        assert site.nodes_of(await start(site, api, served, "first", {resource: 1})) == {0}
+        await end(site, api, served, "first", status, **metadata)
+        assert site.nodes_of(await start(site, api, served, "retry", {resource: 1})) == {int(escapes)}
+
+
+async def test_a_failure_during_a_break_of_the_watch_counts(site, api):
+    async with connected(site, api, **PACK) as served:
+        await start(site, api, served, "others", {GPU: 3})
+        await start(site, api, served, "first", {GPU: 1})
+        await site.kubelet.remove(pod("first"))
+        with api.changed:
+            created(api, "first", {GPU: 1}, phase="Failed")
+            api.forget_history()
+        await until(lambda: not served.knows("first"))
+        assert site.nodes_of(await start(site, api, served, "retry", {GPU: 1})) == {1}
+
+
+async def test_the_labels_the_event_and_the_state_follow(site, api):
+    api.objects.create("/api/v1/nodes", {"metadata": {"name": NODE, "labels": {}}})
+
+    def attracts():
+        labels = api.objects.by_path[f"/api/v1/nodes/{NODE}"]["metadata"]["labels"]
+        return "leftover.nvidia.com.numaplace.io/gpu" in labels
+
+    async with connected(site, api, **PACK, cluster={"fitLabels": True}, http=http_anywhere()) as served:
+        await start(site, api, served, "others", {GPU: 3})
+        await start(site, api, served, "first", {GPU: 1})
+        await until(attracts)
+        await end(site, api, served, "first", FAILED)
+        await until(lambda: not attracts())
+        assert json.loads((await served.page("/state"))[1])["doubtful"] == {GPU: 1}
+        await start(site, api, served, "retry", {GPU: 1})
+        await settled(served)
+        event = await placed_event(api, "retry")
+        assert "NUMA 1, because hardware on which a pod has just failed came last" in event
+        served.clock.skip(DOUBT_SECONDS)
+        await until(attracts, "the time to run out")
+
+
+@pytest.mark.parametrize("init", [(), (ContainerSpec("init", {}),)], ids=["alone", "after an init container"])
+async def test_exclusive_cpus_move_with_the_gpu(root, api, init):
+    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    node = Node(site, FakeRuntime(root / "nri.sock", PATIENT_RUNTIME))
+
+    async def run(name, gpus):
+        compute = {"cpu": "1", "memory": "1Gi"}
+        containers = {
+            kind: [{"name": one, "resources": {"limits": limits}} for one in names]
+            for kind, names, limits in (
+                ("initContainers", [one.name for one in init], compute),
+                ("containers", ["main"], {**compute, GPU: str(gpus)}),
+            )
+        }
+        metadata = {"namespace": "default", "name": name, "uid": f"uid-{name}"}
+        api.put({"metadata": metadata, "spec": {"nodeName": NODE, **containers}})
+        await known(served, name)
+        (container,) = await node.run_whole(
+            pod(name, {GPU: gpus}, init_containers=init, uid=f"uid-{name}"), 1
+        )
+        (numa,) = node.numa_nodes(name)
+        assert set(parse_cpulist(container.resources.cpus)) <= MACHINE.topology.cpus[numa]
+        return numa, container
+
+    serving = node.serving("exclusive", env=env_of(site, api), **PACK)
+    async with site.kubelet, node.runtime.running(), serving as served:
+        await run("others", 3)
+        numa, container = await run("first", 1)
+        await node.runtime.stop_container(container.id)
+        await end(site, api, served, "first", FAILED)
+        assert (numa, (await run("retry", 1))[0]) == (0, 1)
+        await settled(served)
+        event = await placed_event(api, "retry")
+        assert "on which a pod has just failed came last" in event
