@@ -23,7 +23,7 @@ from numaplace.adapters.kubelet.config.values import merge_patch
 pytestmark = pytest.mark.timeout(900)
 
 Settings = Mapping[str, object]
-PAGE, RECIPE, EXAMPLE = "docs/kubelet.md", "docs/steering.md", "topologyManagerPolicy: restricted"
+PAGE, EXAMPLE = "docs/kubelet.md", "topologyManagerPolicy: restricted"
 
 DEFAULTS = {
     "topologyManagerPolicy": "none",
@@ -54,10 +54,13 @@ def worker(cluster: StoryCluster, request: pytest.FixtureRequest) -> Iterator[Wo
     cluster.wait_until_steering(chosen)
 
 
-def check(cluster: StoryCluster, worker: Worker, change: Settings | None) -> str:
-    """Run the command, with the user's own settings if there are any. Return the command's messages."""
-    place = (RECIPE, "Check the sizes of your pods") if change is None else (PAGE, "Check your own settings")
-    messages = Commands(cluster.shell, *place, {"worker-1": worker.name, EXAMPLE: json.dumps(change)}).run()
+def check(cluster: StoryCluster, worker: Worker, change: Settings | str) -> str:
+    """Run the command with the user's own settings, or with these options. Return its messages."""
+    if isinstance(change, str):
+        messages = cluster.shell(f"kubectl numaplace kubelet-config {worker.name} {change} >90-numa.conf").err
+    else:
+        words = {"worker-1": worker.name, EXAMPLE: json.dumps(change)}
+        messages = Commands(cluster.shell, PAGE, "Check your own settings", words).run()
     assert "admit 2 running pods" in messages, "the test's pod and the daemon's"
     return messages
 
@@ -93,7 +96,8 @@ def test_each_kind_of_change_leaves_the_kubelet_and_its_pod_running(
     gated.wait_running(1)
     for change, exclusive_cpus in (
         ({"topologyManagerPolicy": "restricted"}, 0),
-        (None, 4),
+        ("", 4),
+        ("--pin-memory", 4),
         ({"cpuManagerPolicyOptions": {"full-pcpus-only": "true"}}, 4),
         (STRICT, 4),
         ({"reservedSystemCPUs": "0-1"}, 4),
