@@ -14,6 +14,7 @@ import pytest
 from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.helm import Helm
+from cluster.releases import released_chart
 from cluster.shell import REPOSITORY
 from harness.waiters import until
 
@@ -39,7 +40,7 @@ class Cluster:
             shlex.split(command), cwd=REPOSITORY, env=self._env, capture_output=True, text=True, check=False
         )
         assert done.returncode == code, done.stderr
-        return done.stderr
+        return done.stdout + done.stderr
 
     def doctor_says(self, *texts):
         def doctor():
@@ -92,18 +93,21 @@ def cluster(tmp_path):
         yield cluster
 
 
-def test_the_example_namespace_lets_pods_be_created(cluster):
+def test_the_example_files_let_pods_be_created_after_the_last_release(cluster, tmp_path):
     cluster.set_node(GPU_TAINTS)
-    cluster.run(f"{INSTALL} --create-namespace")
+    cluster.run(f"{INSTALL} --create-namespace".replace("charts/numaplace", str(released_chart(tmp_path))))
+    upgrade = "helm upgrade numaplace charts/numaplace -n numaplace"
+    assert "system-node-critical evicts users' pods" in cluster.run(f"{upgrade} --reuse-values")
     said = cluster.doctor_says(
         "DaemonSet numaplace/numaplace cannot create pods",
         "Deployment numaplace/numaplace-gate cannot create pods",
         "insufficient quota to match these scopes",
-        "namespace.yaml",
+        "priorityClassName to auto",
     )
     assert "kubectl label node" not in said
     cluster.run("kubectl label namespace numaplace pod-security.kubernetes.io/enforce=baseline")
-    cluster.doctor_says("violates PodSecurity")
+    assert "WARNING" not in cluster.run(f"{upgrade} --reset-then-reuse-values")
+    cluster.doctor_says("violates PodSecurity", "namespace.yaml")
 
     cluster.run("kubectl apply -f docs/examples/namespace.yaml")
     cluster.run("kubectl apply -f docs/examples/test-pod.yaml")
@@ -116,7 +120,7 @@ def test_pods_that_cannot_be_scheduled_or_started(cluster):
     cluster.run("kubectl apply -f docs/examples/namespace.yaml")
     cluster.run(INSTALL)
     cluster.doctor_says(
-        "node n1: pod numaplace/", "Insufficient cpu", "untolerated taint", "gate.tolerations"
+        "node n1: pod numaplace/", "waits for cpu 250m", "untolerated taint", "gate.tolerations"
     )
 
     cluster.set_node(GPU_TAINTS)
@@ -167,6 +171,27 @@ def lose_node(cluster, name):
     for pod in cluster.api.items(f"{PODS}?fieldSelector=spec.nodeName%3D{name}"):
         status = {"conditions": [{"type": "Ready", "status": "False"}]}
         cluster.api.patch(f"{PODS}/{pod['metadata']['name']}/status", {"status": status})
+
+
+def test_the_printed_remedy_lets_a_rollout_pass_full_nodes(cluster):
+    nodes = ["n1", "n2", "n3", "n4"]
+    for name in nodes[1:]:
+        cluster.add_node(name)
+    for name in nodes:
+        cluster.set_node({}, cpu="400m", name=name)
+    cluster.run("kubectl apply -f docs/examples/namespace.yaml")
+    cluster.run(f"{INSTALL} --set gate.enabled=false")
+    until(lambda: run_pods(cluster, nodes) == [1] * 4, "the daemons", limit_seconds=120)
+
+    upgrade = "helm upgrade numaplace charts/numaplace -n numaplace --reuse-values --set"
+    cluster.run(f"{upgrade} podLabels.a=b")
+    said = cluster.doctor_says("waits for cpu 250m", "maxSurge to 100%")
+    behind = re.findall(r"wait behind them: (.*)", said)[0].split()
+    assert len(behind) == 3
+    for name in behind:
+        cluster.set_node({}, name=name)
+    cluster.run(f"{upgrade} updateStrategy.rollingUpdate.maxSurge=100%")
+    until(lambda: sorted(run_pods(cluster, nodes)) == [1, 2, 2, 2], "the new daemons", limit_seconds=120)
 
 
 def test_the_printed_remedy_ends_a_return_to_observe_beside_a_dead_node(cluster):

@@ -38,6 +38,7 @@ def test_uninstall_leaves_nothing(site: Site) -> None:
             "secrets": f"/api/v1/namespaces/{NAMESPACE}/secrets",
             "cluster roles": f"/apis/rbac.authorization.k8s.io/v1/clusterroles?{_OURS}",
             "cluster role bindings": f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings?{_OURS}",
+            "priority classes": f"/apis/scheduling.k8s.io/v1/priorityclasses?{_OURS}",
         }.items()
     }
     assert leftovers == {
@@ -47,4 +48,5 @@ def test_uninstall_leaves_nothing(site: Site) -> None:
         "secrets": [],
         "cluster roles": [],
         "cluster role bindings": [],
+        "priority classes": [],
     }
