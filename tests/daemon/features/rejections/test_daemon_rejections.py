@@ -173,6 +173,12 @@ async def test_a_rejection_that_the_model_does_not_repeat_is_said_and_counted(
         assert served.count("numaplace_rejections_total", reason=reason, result="mismatch") == 1
 
 
+async def test_a_pod_that_fits_but_lacked_whole_cores_is_told_of_the_restart(root, api):
+    async with observing(steering_site(root), api):
+        text = await cause_of(api, spec("p", 1), "SMTAlignmentError")
+        assert text.startswith("If the pod was running, a restart of the kubelet has stopped it")
+
+
 async def test_a_pod_in_the_way_that_ends_just_after_the_rejection(root, api):
     site = steering_site(root)
     async with observing(site, api) as served:
