@@ -194,7 +194,7 @@ def test_what_the_daemon_accepts_the_schema_accepts(tmp_path: Path) -> None:
         {"weights": {"cpu": 3, "nvidia.com/gpu": 100}},
         {"http": {"address": False}, "steering": {"mode": False}, "cluster": {"enabled": True}},
         {"strategy": "", "deadline": "1.5s"},
-        {"steering": {"requests": [{"nvidia.com/gpu": 1, "memory": "32Gi"}]}},
+        {"steering": {"headroom": {"cpu": 1, "memory": "32Gi"}}},
         {"resources": [{"name": "amd.com/gpu", "relay": None}, {"name": "intel.com/vf", "relay": {}}]},
         {"relay": {"accept": ["*", "nvidia.com/*", "*/gpu", "*.intel.com/?pu-*", "squat.ai/tty"]}},
     ],

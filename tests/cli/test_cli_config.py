@@ -42,11 +42,9 @@ def test_a_good_file_shows_what_would_run(run, file):
 
 
 def test_bytes_are_shown_as_one_writes_them(run, file):
-    request = "{nvidia.com/gpu: 1, cpu: 1024, memory: 32Gi}"
-    file.write_text(GOOD + f"steering: {{requests: [{request}], headroom: {{cpu: 4, memory: 1536Mi}}}}")
+    file.write_text(GOOD + "steering: {headroom: {cpu: 4, memory: 1536Mi}}")
     lines = (line.split(maxsplit=1) for line in run("config", "check", str(file)).out.splitlines()[3:])
     shown = dict(line for line in lines if len(line) == 2)
-    assert shown["steering.requests"] == request
     assert (shown["steering.headroom.cpu"], shown["steering.headroom.memory"]) == ("4", "1536Mi")
 
 

@@ -45,7 +45,6 @@ PAGE = {
     ],
     "refusals": [{"reason": "nothing-to-gain", "text": "intel.com/vf: the kubelet picks it by itself"}],
     "requests": [{"text": "{nvidia.com/gpu: 1}: NUMA 1 (without steering NUMA 0)"}],
-    "requestsSource": "declared",
     "breaker": {"open": False, "secondsLeft": None, "trips": 0},
 }
 
@@ -129,7 +128,7 @@ def test_the_section_says_what_is_withheld_and_why(run: Runner, sysfs: Path, rep
         *HEADING,
         "  nvidia.com/gpu: topology of 2 free devices withheld on NUMA 0",
         "  intel.com/vf: the kubelet picks it by itself",
-        "  declared {nvidia.com/gpu: 1}: NUMA 1 (without steering NUMA 0)",
+        "  {nvidia.com/gpu: 1}: NUMA 1 (without steering NUMA 0)",
     ]
 
 

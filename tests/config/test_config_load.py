@@ -36,8 +36,7 @@ resources:
 relay:
   directory: /var/lib/numaplace/device-plugins
   accept: ["nvidia.com/*"]
-steering: {mode: auto, requests: [{nvidia.com/gpu: 1, cpu: 8, memory: 32Gi}],
-           headroom: {cpu: 0, memory: 0}, backoff: 5m}
+steering: {mode: auto, headroom: {cpu: 0, memory: 0}, backoff: 5m}
 cluster: {enabled: auto, events: true, nodeResourceTopology: false}
 kubelet: {devicePluginDirectory: /var/lib/kubelet/device-plugins,
           podResourcesSocket: /var/lib/kubelet/pod-resources/kubelet.sock, configFile: ""}
@@ -106,7 +105,6 @@ def test_the_contracts_example(tmp_path):
     assert declared.declared.file == widget
     assert relayed.relay == RelayConfig()
     assert config.relay.accept == ("nvidia.com/*",)
-    assert config.steering.requests == ({"nvidia.com/gpu": 1, "cpu": 8, "memory": 32 * 2**30},)
     assert config.steering.backoff_seconds == 300
     assert config.http.listen == ("", 9477)
 
@@ -204,7 +202,7 @@ def test_a_relay_directory_that_nothing_uses_is_warned_about(tmp_path):
     "text",
     [
         "steering: {mode: off}",
-        "steering: {requests: [{nvidia.com/gpu: 1, cpu: 1}], headroom: {cpu: 1}, backoff: 1m}",
+        "steering: {headroom: {cpu: 1}, backoff: 1m}\ngate: {serviceAccount: n/gate}",
         "kubelet: {configFile: /x}",
         "cluster: {enabled: true}",
         "cluster: {events: false}",
@@ -215,15 +213,6 @@ def test_what_this_version_does_anyway_is_not_warned_about(text, tmp_path):
     assert warnings(tmp_path, text) == ()
 
 
-@pytest.mark.parametrize("request_", ["{cpu: 1}", "{amd.com/gpu: 1}", "{nvidia.com/gpu: 0, cpu: 8}"])
-def test_requests_that_steering_does_nothing_for_are_warned_about(request_, tmp_path):
-    text = f"steering:\n  requests:\n    - {{nvidia.com/gpu: 1}}\n    - {request_}"
-    assert warnings(tmp_path, text) == (
-        f"{tmp_path}/c.yaml:4: steering.requests[1]: names none of the resources: "
-        "pods with this request are not steered",
-    )
-
-
 def test_weights_without_a_strategy_are_warned_about(tmp_path):
     assert ["without a strategy" in one for one in warnings(tmp_path, "weights: cpu=1")] == [True]
     assert warnings(tmp_path, "weights: cpu=1\nstrategy: least-allocated") == ()
@@ -231,14 +220,6 @@ def test_weights_without_a_strategy_are_warned_about(tmp_path):
 
 def test_more_than_eight_numa_nodes_are_accepted(tmp_path):
     assert warnings(tmp_path, "maxAllowableNUMANodes: 9") == ()
-
-
-@pytest.mark.parametrize(
-    ("request_", "warned"), [("{amd.com/gpu: 1}", False), ("{amd.com/gpu: 0, intel.com/gpu: 1}", True)]
-)
-def test_requests_of_what_may_register_are_acted_on(request_, warned, tmp_path):
-    text = f"relay: {{accept: [amd.com/*]}}\nsteering: {{requests: [{request_}]}}"
-    assert ["this request are not steered" in one for one in warnings(tmp_path, text)] == [True] * warned
 
 
 @pytest.mark.parametrize("relay", ["", "{}", "{numaFrom: }", "{numaFrom: pciAddress}"])
@@ -288,12 +269,8 @@ RELAY = "relay: {accept: [a.io/*]}\n"
         ("strategy: most-allocated", "strategy", "gate: {serviceAccount: n/gate}", GATE),
         ("preferClosestNUMANodes: true", "preferClosestNUMANodes", "", "nri: {mode: exclusive}"),
         ("followCPUs: false", "followCPUs", "", RELAY),
-        ("steering: {requests: [{a.io/b: 1}]}", "steering.requests", RELAY + GATE, RELAY),
-        ("steering: {trustRequests: true}", "steering.trustRequests", GATE, RELAY),
-        ("steering: {mode: always}", "steering.mode", GATE, RELAY),
         ("steering: {mode: off, headroom: {cpu: 1}}", "steering.headroom", RELAY, None),
-        ("steering: {backoff: 1m}", "steering.backoff", "", RELAY),
-        ("steering: {mode: always}", "steering.mode", "nri: {mode: exclusive}", RELAY),
+        ("steering: {backoff: 1m}", "steering.backoff", RELAY, GATE),
         ("placement: {podOverrides: [strategy]}", "placement.podOverrides", "nri: {mode: follow}", RELAY),
         ("deadline: 1s", "deadline", "", RELAY),
         ("gate: {marker: true}", "gate.marker", "", None),

@@ -92,7 +92,7 @@ def test_every_check_is_documented(check: str) -> None:
         ("remove its entry from resources", "resources"),
         ("name its socket: resources: [{name: a/b, relay: {socket: NAME}}]", "resources"),
         ("raise deadline, or raise resources.requests.cpu", "deadline"),
-        ("set `steering: {mode: always}`", "steering"),
+        ("set `steering: {mode: auto}`", "steering"),
         ("set closeness to off, or use followCPUs", "closeness, followCPUs"),
         ("set the kubelet's topologyManagerPolicy: none, and nri.mode: exclusive", "nri.mode"),
         ("set the chart's gate.marker, or the chart's relay.vendors with relay.redirect", ""),

@@ -8,7 +8,6 @@ import pytest
 from numaplace.api.steering import GateUse, Steering, UnsteeredPods
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.pod import Container, Pod
-from numaplace.doctor.checks.steering_settings import advice, obstacle
 from numaplace.doctor.checks.turns import turns
 from numaplace.doctor.facts import DaemonFact
 from numaplace.doctor.findings import Level
@@ -80,8 +79,3 @@ async def test_the_daemon_s_counts_are_judged(patient):
     found = turns(replace(facts, daemon=DaemonFact("", steering=steering)))
     problems = {finding.code: finding.detail for finding in found if finding.level is Level.PROBLEM}
     assert problems == {"model-contradicted": "pod team/wide runs"}
-
-
-async def test_the_gate_needs_no_declared_requests(patient):
-    config = (await patient.facts(strategy="most-allocated", gate={"serviceAccount": "gate"})).config
-    assert (obstacle(config, "restricted"), advice(config, "restricted")) == ("", "")

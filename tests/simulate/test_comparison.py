@@ -35,14 +35,14 @@ def test_under_an_aligning_policy():
     first, second = {(0,): 1}, {(1,): 1}
     assert found["off none"]["upf-1"] == {(0,): 2}
     assert found["preferred least-allocated"]["upf-1"] == first
-    assert found["steering least-allocated"]["upf-1"] == found["nri least-allocated"]["upf-1"] == second
+    assert found["gate least-allocated"]["upf-1"] == found["nri least-allocated"]["upf-1"] == second
 
 
 def test_a_kubelet_alone_depends_on_chance():
     found = compared(EXAMPLES / "scenario-chance.yaml", "--runs", "20")
     assert sum(found["off none"]["train"].values()) == 20
     assert len(found["off none"]["train"]) > 1
-    assert "steering least-allocated" not in found
+    assert "gate least-allocated" not in found
     assert found == compared(EXAMPLES / "scenario-chance.yaml", "--runs", "20", "--seed", "0")
 
 
@@ -86,9 +86,7 @@ def settings(file: Path) -> tuple[dict[str, Any], Any]:
     out = io.StringIO()
     assert main(["simulate", str(file), "--compare", "--runs=1", "-ojson"], Console(out=out, env={})) == 0
     found = json.loads(out.getvalue())
-    titles = (
-        f"{one['enforcement']}{' always' * one['always']} {one['strategy']}" for one in found["settings"]
-    )
+    titles = (f"{one['enforcement']} {one['strategy']}" for one in found["settings"])
     return dict(zip(titles, found["settings"], strict=True)), found["now"]
 
 
@@ -100,7 +98,7 @@ kubelet: {topologyManagerPolicy: single-numa-node, cpuManagerPolicy: static, res
 """
 
 
-def test_balance_is_measured_and_steering_says_why_it_does_not_act(tmp_path: Path):
+def test_balance_is_measured(tmp_path: Path):
     file = tmp_path / "s.yaml"
     file.write_text(
         TELCO
@@ -108,7 +106,6 @@ def test_balance_is_measured_and_steering_says_why_it_does_not_act(tmp_path: Pat
 placement:
   enforcement: steering
   strategy: least-allocated
-  steering: {trustRequests: true, requests: [{intel.com/vf: 1, cpu: 2}, {intel.com/vf: 2, cpu: 6}]}
 steps:
   - create: {name: a, containers: [{name: c, cpu: 2, memory: 1Gi, intel.com/vf: 1}]}
   - create: {name: b, containers: [{name: c, cpu: 2, memory: 1Gi, intel.com/vf: 1}]}
@@ -117,9 +114,8 @@ steps:
     found, now = settings(file)
     imbalance = {title: one["measures"]["imbalancePercent"]["intel.com/vf"] for title, one in found.items()}
     assert now is None
-    assert imbalance["off none"] == imbalance["steering least-allocated"] == 50
-    assert imbalance["steering always least-allocated"] == imbalance["gate least-allocated"] == 0
-    assert "several-sizes" in found["steering least-allocated"]["notSteered"]
+    assert (imbalance["off none"], imbalance["gate least-allocated"]) == (50, 0)
+    assert found["gate least-allocated"]["notSteered"] == {}
 
 
 def test_running_pods_are_replayed_if_no_step_creates_a_pod(tmp_path: Path):
@@ -140,9 +136,10 @@ running:
 
 def test_the_table_says_why_pods_were_not_steered(tmp_path):
     file, out = tmp_path / "s.yaml", io.StringIO()
-    file.write_text((EXAMPLES / "scenario-steering.yaml").read_text().replace("mode: always", "mode: auto"))
+    headroom = "steering: {headroom: {cpu: 100}}"
+    file.write_text((EXAMPLES / "scenario-steering.yaml").read_text().replace("enforcement: gate", headroom))
     assert main(["simulate", str(file), "--compare", "--runs", "1"], Console(out=out, env={})) == 0
-    assert "spread: not steered: several-sizes (3 pods); see " in out.getvalue()
+    assert "spread: not steered: headroom (2 pods); see " in out.getvalue()
 
 
 def imbalances(directory: Path, document: dict[str, Any]) -> dict[str, str]:
@@ -159,7 +156,7 @@ def imbalances(directory: Path, document: dict[str, Any]) -> dict[str, str]:
         ({"goal": "pack"}, {}),
         ({}, {}),
         ({"goal": "spread", "steering": {"mode": "off"}}, {"no steering, spread": "100 %"}),
-        ({"strategy": "least-allocated"}, {"no gate, spread": "0 %"}),
+        ({"strategy": "least-allocated"}, {}),
         ({"strategy": "least-allocated", "enforcement": "kubelet"}, {"KEP-6007, spread": "0 %"}),
     ],
     ids=str,
@@ -185,8 +182,6 @@ def test_the_document_keeps_its_released_settings_in_their_order(tmp_path):
         ("preferred", "none"),
         ("preferred", "most"),
         ("preferred", "least"),
-        ("steering", "least"),
-        ("steering", "least"),
         ("gate", "least"),
         ("nri", "least"),
         ("gate", "most"),

@@ -34,9 +34,7 @@ MOST_FAULTS = {
 only with a line in the changelog that says which pods are worse off."""
 
 NOT_DRAWN = {
-    **dict.fromkeys(
-        ["requests", "trusted", "headroom", "always", "max_predictions"], "Only steering reads it"
-    ),
+    "headroom": "Only steering reads it",
     **dict.fromkeys(["vendor_chooses", "numaplace_chooses", "chooser"], "No vendor's plugin chooses here"),
     "deadline_seconds": "The simulator has no clock",
     "max_numa_nodes": "It only refuses a machine",

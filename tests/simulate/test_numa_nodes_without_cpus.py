@@ -64,8 +64,8 @@ def test_a_steered_container_does_not_displace_the_next_one(tmp_path):
     assert homes(tmp_path, document) == [0, 0, 1]
 
 
-def test_steering_without_the_gate_has_the_same_rule(tmp_path):
-    placement = {"strategy": "least-allocated", "steering": {"requests": [{VF: 1}], "trustRequests": True}}
+def test_steering_by_devices_has_the_same_rule(tmp_path):
+    placement = {"strategy": "least-allocated"}
     document = with_cxl([[{"name": "main", VF: 1}]] * 4, placement=placement)
     document["node"]["devices"].append({"resource": VF, "numa": 2, "count": 4})
     assert homes(tmp_path, document) == [0, 1, 0, 1]

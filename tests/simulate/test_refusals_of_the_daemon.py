@@ -16,7 +16,7 @@ from scenario_cases import parse
 from telco_scenarios import ALIGNING, STATIC_MEMORY, container, homes, printed, result, scenario
 
 GATED = {"goal": "spread"}
-GUESSING = {"strategy": "least-allocated", "steering": {"requests": [{"example.com/vf": 1, "cpu": 2}]}}
+BY_DEVICES = {"strategy": "least-allocated"}
 ELEVEN = {"topologyManagerPolicyOptions": {"max-allowable-numa-nodes": "11"}}
 RESIZING = {"featureGates": {"InPlacePodVerticalScalingExclusiveCPUs": True}}
 
@@ -30,7 +30,7 @@ def outcome(directory, placement, *, kubelet=None, **more):
     return homes(found)[1][0], [one["reason"] for one in found["steps"][1]["steering"]["reasons"]]
 
 
-@pytest.mark.parametrize("placement", [GATED, GUESSING], ids=["gate", "guessing"])
+@pytest.mark.parametrize("placement", [GATED, BY_DEVICES], ids=["marker", "devices"])
 @pytest.mark.parametrize(
     ("node", "expected"),
     [

@@ -18,7 +18,7 @@ from numaplace.cli.main import main
 from numaplace.core.model.names import CPU
 from numaplace.core.model.pod import PodUid
 from numaplace.simulate.scenario.load import parse_scenario
-from numaplace.simulate.scenario.records import Create
+from numaplace.simulate.scenario.records import Create, Enforcement
 from numaplace.simulate.simulator.document import run_document, step_document
 from numaplace.simulate.simulator.results import Created
 from numaplace.simulate.simulator.run import Simulator, simulate
@@ -39,9 +39,9 @@ REQUESTS = [
 
 @st.composite
 def scenarios(draw):
-    """A node, and pods of declared requests that come and go; under scope container with up to two."""
+    """A node, and pods of a few sizes that come and go; under scope container with up to two."""
     nodes = draw(st.integers(2, 4))
-    declared = draw(st.lists(st.sampled_from(REQUESTS), min_size=1, max_size=4, unique_by=str))
+    sizes = draw(st.lists(st.sampled_from(REQUESTS), min_size=1, max_size=4, unique_by=str))
     scope = draw(st.sampled_from(["container", "pod"]))
     counts = st.lists(st.integers(1, 4), min_size=nodes, max_size=nodes)
     devices = {GPU: draw(counts), VF: draw(counts)}
@@ -56,9 +56,9 @@ def scenarios(draw):
             steps.append({"delete": live.pop(draw(st.integers(0, len(live) - 1)))})
             continue
         live.append(f"p{number}")
-        chosen = [draw(st.sampled_from(declared))]
+        chosen = [draw(st.sampled_from(sizes))]
         if scope == "container" and "cpu" in chosen[0] and draw(st.booleans()):
-            chosen += [one for one in [draw(st.sampled_from(declared))] if "cpu" in one]
+            chosen += [one for one in [draw(st.sampled_from(sizes))] if "cpu" in one]
         containers = [{"name": f"c{n}", **one} for n, one in enumerate(chosen)]
         steps.append({"create": {"name": live[-1], "containers": containers}})
         if draw(st.integers(0, 5)) == 0:
@@ -86,12 +86,6 @@ def scenarios(draw):
         "placement": {
             "strategy": draw(st.sampled_from(["most-allocated", "least-allocated"])),
             "weights": draw(st.sampled_from(["", "cpu=0,memory=0", f"{GPU}=10"])),
-            "enforcement": "steering",
-            "steering": {
-                "requests": draw(st.sampled_from([declared, declared, []])),
-                "trustRequests": draw(st.booleans()),
-                "mode": draw(st.sampled_from(["auto", "always", "always"])),
-            },
         },
         "allocated": draw(st.sampled_from([shares, shares, []])),
         "steps": steps,
@@ -124,15 +118,9 @@ def test_steering_admits_exactly_what_the_kubelet_admits_without_it(document):
     """From the same state each single decision; what a container before it got may differ."""
     scenario = parsed(document)
     simulator = Simulator(scenario)
-    declared = bool(document["placement"]["steering"]["requests"])
     for number, step in enumerate(scenario.steps):
         single = isinstance(step, Create) and len(step.pod.containers) == 1
-        # Where nothing is declared only the first pod is covered: the others may have a request not seen yet.
-        alone = (
-            stock_twin(simulator, document).play(step, number=number)
-            if single and (declared or number == 0)
-            else None
-        )
+        alone = stock_twin(simulator, document).play(step, number=number) if single else None
         steered = simulator.play(step, number=number)
         if not isinstance(alone, Created) or not isinstance(steered, Created):
             continue
@@ -178,40 +166,13 @@ def test_under_policy_none_it_is_the_plugin_that_chooses_and_says_so():
     text = EXAMPLE.read_text().replace("single-numa-node", "none")
     steering = run_document(simulate(parse_scenario(text, source="none")))
     preferred = run_document(
-        simulate(parse_scenario(text.replace("enforcement: steering", "enforcement: preferred"), source="p"))
+        simulate(parse_scenario(text.replace("enforcement: gate", "enforcement: preferred"), source="p"))
     )
     for one in steering["steps"]:
         told = one.pop("steering")
         assert told["withheld"] == {}
         assert [reason["reason"] for reason in told["reasons"]] == ["topology-manager-policy-none"]
     assert steering == preferred
-
-
-@pytest.mark.parametrize(("first", "reasons"), [({GPU: 1, VF: 1}, []), ({VF: 1}, ["several-sizes"])])
-def test_a_pod_of_an_undeclared_request_counts_as_in_the_daemon(first, reasons):
-    """NUMA node 0 has a VF for each GPU, until a pod without a GPU takes one."""
-    requests = [{GPU: 1}, {GPU: 1, VF: 1}]
-    document = {
-        "node": {
-            "numaNodes": [{"id": numa, "cpus": str(numa)} for numa in (0, 1)],
-            "devices": [
-                {"resource": name, "numa": numa, "count": 2} for name in (GPU, VF) for numa in (0, 1)
-            ],
-        },
-        "kubelet": {"topologyManagerPolicy": "single-numa-node"},
-        "placement": {
-            "strategy": "least-allocated",
-            "enforcement": "steering",
-            "steering": {"requests": requests, "trustRequests": True},
-        },
-        "steps": [
-            {"create": {"name": f"p{number}", "containers": [{"name": "main", **request}]}}
-            for number, request in enumerate([{GPU: 1}, first, {GPU: 1}, {GPU: 1}])
-        ],
-    }
-    steps = run_document(simulate(parsed(document)))["steps"]
-    found = {reason["reason"] for step in steps[2:] for reason in step["steering"]["reasons"]}
-    assert sorted(found & {"several-sizes"}) == reasons
 
 
 def test_the_document_says_what_is_withheld_and_what_it_changed():
@@ -234,11 +195,7 @@ def test_the_set_is_renewed_before_the_next_container_of_a_pod():
                 "devices": [{"resource": GPU, "numa": n, "count": 4} for n in (0, 1)],
             },
             "kubelet": {"topologyManagerPolicy": "single-numa-node"},
-            "placement": {
-                "strategy": "least-allocated",
-                "enforcement": "steering",
-                "steering": {"requests": [{GPU: 1}], "trustRequests": True},
-            },
+            "placement": {"strategy": "least-allocated"},
             "steps": [
                 {"create": {"name": "p", "containers": [{"name": n, GPU: 1} for n in ("a", "b", "c")]}},
             ],
@@ -262,67 +219,40 @@ def test_explain_shows_what_is_withheld(tmp_path):
     assert "without scores it would be NUMA 0" in text
 
 
+def with_steering(section):
+    return EXAMPLE.read_text().replace("enforcement: gate", f"enforcement: gate\n  steering: {section}")
+
+
 def test_why_not_is_in_the_table(tmp_path):
     file = tmp_path / "s.yaml"
-    file.write_text(EXAMPLE.read_text().replace("mode: always", "mode: auto"))
+    file.write_text(with_steering("{headroom: {cpu: 100}}"))
     out = io.StringIO()
     assert main(["simulate", str(file)], Console(out=out, err=io.StringIO(), env={})) == 0
-    assert "not steered: several sizes, {cpu: 2" in " ".join(out.getvalue().split())
+    assert "not steered: steering.headroom would not stay free" in " ".join(out.getvalue().split())
 
 
-@pytest.mark.parametrize("mode", ["auto", "always"])
-def test_the_table_does_not_call_the_kubelets_choice_the_only_one(tmp_path, mode):
+@pytest.mark.parametrize("headroom", [0, 100])
+def test_the_table_does_not_call_the_kubelets_choice_the_only_one(tmp_path, headroom):
     """The plugin is offered only what the Topology Manager has chosen."""
     file = tmp_path / "s.yaml"
-    file.write_text(EXAMPLE.read_text().replace("mode: always", f"mode: {mode}"))
+    file.write_text(with_steering(f"{{headroom: {{cpu: {headroom}}}}}"))
     out = io.StringIO()
     main(["simulate", str(file)], Console(out=out, err=io.StringIO(), env={}))
     assert "only" not in out.getvalue()
-    assert ("lowest-id" in out.getvalue()) is (mode == "auto")
+    assert ("lowest-id" in out.getvalue()) is (headroom > 0)
 
 
 def test_a_plugin_that_does_not_steer_is_written_otherwise(tmp_path):
     file = tmp_path / "s.yaml"
-    file.write_text(EXAMPLE.read_text().replace("mode: always", "mode: off"))
+    file.write_text(with_steering("{mode: off}"))
     err = io.StringIO()
     assert main(["simulate", str(file)], Console(out=io.StringIO(), err=err, env={})) != 0
     assert "placement.steering.mode" in err.getvalue()
     assert "enforcement: preferred" in err.getvalue()
 
 
-def test_a_request_that_is_not_declared_is_refused_only_where_the_declared_ones_are_trusted(tmp_path):
-    """One GPU alone is declared, and the only node that holds four would be hidden."""
-    document = {
-        "kubelet": {"topologyManagerPolicy": "single-numa-node"},
-        "node": {
-            "numaNodes": [{"id": 0}, {"id": 1}],
-            "devices": [{"resource": GPU, "numa": n, "count": 8} for n in (0, 1)],
-        },
-        "allocated": [{"numa": 0, GPU: 3}, {"numa": 1, GPU: 5}],
-        "placement": {"strategy": "most-allocated", "enforcement": "steering"},
-        "steps": [
-            {"create": {"name": name, "containers": [{"name": "c", GPU: count}]}}
-            for name, count in (("small", 1), ("also-small", 1), ("large", 4))
-        ],
-    }
-    file = tmp_path / "s.json"
-    one, both = [{GPU: 1}], [{GPU: 1}, {GPU: 4}]
-    for requests, trusted, refused in (
-        (one, True, True),
-        (one, False, False),
-        (both, True, False),
-        ([], False, False),
-    ):
-        document["placement"]["steering"] = {"requests": requests, "trustRequests": trusted}
-        file.write_text(json.dumps(document))
-        out = io.StringIO()
-        main(["simulate", str(file)], Console(out=out, err=io.StringIO(), env={}))
-        assert ("without steering it would be admitted" in " ".join(out.getvalue().split())) is refused
-
-
 @pytest.mark.parametrize("policy", ["single-numa-node", "restricted", "best-effort"])
 def test_any_request_is_admitted_as_without_steering(policy):
-    """Whatever is declared: what is withheld for it refuses nothing else."""
     document = {
         "kubelet": {"topologyManagerPolicy": policy},
         "node": {
@@ -333,9 +263,8 @@ def test_any_request_is_admitted_as_without_steering(policy):
             {"create": {"name": f"p{size}", "containers": [{"name": "c", GPU: size}]}} for size in range(1, 5)
         ],
     }
-    steering = {"enforcement": "steering", "steering": {"requests": [{GPU: 1}]}}
     placements = [
-        parsed({**document, "placement": {"strategy": strategy, **steering}}).placement
+        parsed({**document, "placement": {"strategy": strategy}}).placement
         for strategy in ("most-allocated", "least-allocated")
     ]
     for used in sample(itertools.product(range(5), repeat=3)):
@@ -344,13 +273,15 @@ def test_any_request_is_admitted_as_without_steering(policy):
         for step in stock.steps:
             (alone,) = simulate(replace(stock, steps=(step,))).steps
             for placement in placements:
-                (steered,) = simulate(replace(stock, steps=(step,), placement=placement)).steps
+                (steered,) = simulate(
+                    replace(stock, steps=(step,), placement=placement, enforcement=Enforcement.GATE)
+                ).steps
                 assert (steered.admitted, steered.reason) == (alone.admitted, alone.reason), (used, step)
 
 
 @pytest.mark.parametrize("headroom", [0, 100])
 def test_headroom_keeps_steering_off(headroom):
-    text = EXAMPLE.read_text().replace("  steering:\n", f"  steering:\n    headroom: {{cpu: {headroom}}}\n")
+    text = with_steering(f"{{headroom: {{cpu: {headroom}}}}}")
     step = run_document(simulate(parse_scenario(text, source="s")))["steps"][0]
     assert bool(step["steering"]["withheld"]) is (headroom == 0)
     assert [one["reason"] for one in step["steering"]["reasons"]] == (["headroom"] if headroom else [])

@@ -15,7 +15,7 @@ from telco_scenarios import ALIGNING, STATIC_MEMORY, VF, scenario
 
 POLICIES = ["single-numa-node", "restricted", "best-effort"]
 ONE_VF = {"name": "main", VF: 1, MARKER: 1}
-WITHOUT_GATE = {"strategy": "least-allocated", "steering": {"requests": [{VF: 1}], "trustRequests": True}}
+OWN_DEVICES = {"strategy": "least-allocated"}
 
 
 def with_vfs_in_use(used, containers, *, placement=None, **kubelet):
@@ -80,7 +80,7 @@ def test_the_reason_has_the_scores_before_the_placement(run, used, goal, reason,
     assert reasons(run("simulate", document)) == [reason]
 
 
-@pytest.mark.parametrize("placement", [WITHOUT_GATE, {"goal": "spread", "attached": []}], ids=str)
+@pytest.mark.parametrize("placement", [OWN_DEVICES, {"goal": "spread", "attached": []}], ids=str)
 def test_withheld_devices_are_scored_with_their_true_topology(run, placement):
     document = with_vfs_in_use((3, 1), [{"name": "main", VF: 1}], placement=placement)
     text = run("explain", document)
@@ -134,7 +134,7 @@ def test_a_set_without_a_requested_resource_has_no_score(run):
 
 @pytest.mark.parametrize("amounts", [{VF: 4}, {VF: 1, "cpu": "40500m"}], ids=["no NUMA node", "no node"])
 def test_steering_is_not_blamed_for_a_pod_that_fits_nowhere(run, amounts):
-    document = with_vfs_in_use((3, 1), [{"name": "main", **amounts}], placement=WITHOUT_GATE)
+    document = with_vfs_in_use((3, 1), [{"name": "main", **amounts}], placement=OWN_DEVICES)
     text = " ".join(run("explain", document).split())
     assert "Pod p0: rejected" in text
     assert "the kubelet rejects" not in text
@@ -179,17 +179,6 @@ MISSED = "; spread prefers NUMA 1 (NUMA 1 scores 25, NUMA 0 75)"
             f"the pod requests neither devices of numaplace nor {MARKER}",
         ),
         (None, {}, f"the container requests neither devices of numaplace nor {MARKER}"),
-        (
-            {"strategy": "least-allocated", "attached": [VF]},
-            {},
-            "without the gate, steering needs a device whose topology numaplace publishes",
-        ),
-        (
-            {"strategy": "least-allocated"},
-            {},
-            "no request is known: declare steering.requests "
-            "(see requests-unknown in docs/troubleshooting.md)",
-        ),
     ],
 )
 def test_a_pod_that_misses_the_strategy_gets_the_cause_and_the_scores(run, placement, kubelet, why):

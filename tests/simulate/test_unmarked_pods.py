@@ -86,12 +86,11 @@ def test_a_comparison_names_only_the_pods_that_it_does_not_mark(run, limits, not
     assert len(run(*workloads(limits), options=("simulate", "--compare", "--runs", "1"))["notes"]) == notes
 
 
-def test_without_the_gate_the_note_asks_for_it(run):
-    found = run(namespace(), *workloads(CPUS), placement={"strategy": "least-allocated"})
-    ignored, unmarked = found["notes"]
-    assert homes(found) == UNSTEERED
-    assert f"ignoring the label {LABEL} of Namespace default" in ignored
-    assert "set placement.enforcement: gate, and add" in unmarked
+@pytest.mark.parametrize("named", [{}, {"enforcement": "steering"}, {"enforcement": "gate"}], ids=str)
+def test_a_strategy_steers_through_the_gate_under_both_names(run, named):
+    found = run(namespace(), *workloads(CPUS), placement={"strategy": "least-allocated", **named})
+    assert found == run(namespace(), *workloads(CPUS), placement={"goal": "spread"})
+    assert homes(found) != UNSTEERED
 
 
 @pytest.mark.parametrize(

@@ -255,25 +255,11 @@
 - id: requests and headroom
   text: |
     steering:
-      requests: [{cpu: lots}, gpu]
+      mode: always
       headroom: {memory: 1.5Gi}
   problems:
-    - 'FILE:2: steering.requests[0].cpu: invalid value "lots": must be a whole number, optionally with a Kubernetes suffix, such as 8 or 32Gi'
-    - 'FILE:2: steering.requests[1]: expected a mapping of resource to quantity, got one value'
+    - 'FILE:2: steering.mode: invalid value "always": must be one of off, auto'
     - 'FILE:3: steering.headroom.memory: invalid value "1.5Gi": must be a whole number, optionally with a Kubernetes suffix, such as 8 or 32Gi'
-- id: requests of nothing that the kubelet's managers know
-  text: |
-    steering:
-      requests:
-        - {gpu: 1, Memory: 1Gi}
-        - {}
-        - {hugepages-2MB: 1Gi, kubernetes.io/batch-cpu: 1}
-  problems:
-    - 'FILE:3: steering.requests[0]: "gpu" is not a resource: expected cpu, memory, hugepages-<size> and names of the form domain/name'
-    - 'FILE:3: steering.requests[0]: "Memory" is not a resource: expected cpu, memory, hugepages-<size> and names of the form domain/name'
-    - 'FILE:4: steering.requests[1]: is empty: must be a mapping of resource to quantity'
-    - 'FILE:5: steering.requests[2]: "hugepages-2MB" is not a resource: expected cpu, memory, hugepages-<size> and names of the form domain/name'
-    - 'FILE:5: steering.requests[2]: "kubernetes.io/batch-cpu" is not a resource: expected cpu, memory, hugepages-<size> and names of the form domain/name'
 - id: not YAML
   text: |
     kubelet: {configFile: /c

@@ -38,56 +38,46 @@ variants:
   - id: gpu=10 least-allocated
     placement: {strategy: least-allocated, weights: "nvidia.com/gpu=10", enforcement: kubelet}
     expect: {p: {numa: [0], scores: [31, 66], structural: [0], rule: score}}
-  # A stock kubelet whose plugin withholds topology. Nothing declared: no NUMA node is as good as the other for all.
-  - id: gpu=10 steering, nothing declared
-    placement: {strategy: most-allocated, weights: "nvidia.com/gpu=10", enforcement: steering}
-    expect: {p: {numa: [0]}}
+  # A stock kubelet whose plugin withholds topology.
   - id: unset steering
     placement:
       strategy: most-allocated
       weights: ""
       enforcement: steering
-      steering: {trustRequests: true, requests: [{cpu: 8, memory: 16Gi, nvidia.com/gpu: 1}]}
     expect: {p: {numa: [0], cpu_nodes: [0], device_nodes: [0]}}
   - id: gpu=10 steering
     placement:
       strategy: most-allocated
       weights: "nvidia.com/gpu=10"
       enforcement: steering
-      steering: {trustRequests: true, requests: [{cpu: 8, memory: 16Gi, nvidia.com/gpu: 1}]}
     expect: {p: {numa: [1], cpu_nodes: [1], device_nodes: [1]}}
   - id: cpu=3,memory=1,gpu=6 steering
     placement:
       strategy: most-allocated
       weights: "cpu=3,memory=1,nvidia.com/gpu=6"
       enforcement: steering
-      steering: {trustRequests: true, requests: [{cpu: 8, memory: 16Gi, nvidia.com/gpu: 1}]}
     expect: {p: {numa: [1], cpu_nodes: [1], device_nodes: [1]}}
   - id: cpu=5,gpu=5 steering
     placement:
       strategy: most-allocated
       weights: "cpu=5,nvidia.com/gpu=5"
       enforcement: steering
-      steering: {trustRequests: true, requests: [{cpu: 8, memory: 16Gi, nvidia.com/gpu: 1}]}
     expect: {p: {numa: [0], cpu_nodes: [0], device_nodes: [0]}}
   - id: gpu=10,cpu=0 steering
     placement:
       strategy: most-allocated
       weights: "nvidia.com/gpu=10,cpu=0"
       enforcement: steering
-      steering: {trustRequests: true, requests: [{cpu: 8, memory: 16Gi, nvidia.com/gpu: 1}]}
     expect: {p: {numa: [1], cpu_nodes: [1], device_nodes: [1]}}
   - id: all=100 steering
     placement:
       strategy: most-allocated
       weights: "cpu=100,memory=100,nvidia.com/gpu=100"
       enforcement: steering
-      steering: {trustRequests: true, requests: [{cpu: 8, memory: 16Gi, nvidia.com/gpu: 1}]}
     expect: {p: {numa: [0], cpu_nodes: [0], device_nodes: [0]}}
   - id: gpu=10 least-allocated steering
     placement:
       strategy: least-allocated
       weights: "nvidia.com/gpu=10"
       enforcement: steering
-      steering: {trustRequests: true, requests: [{cpu: 8, memory: 16Gi, nvidia.com/gpu: 1}]}
     expect: {p: {numa: [0], cpu_nodes: [0], device_nodes: [0]}}

@@ -45,12 +45,10 @@ variants:
       strategy: least-allocated
       weights: ""
       enforcement: steering
-      steering: {mode: always, trustRequests: true, requests: [{cpu: 2, memory: 4Gi, intel.com/sriov-nic: 1}, {cpu: 2, memory: 4Gi}]}
     expect: {p: {numa: [0], cpu_nodes: [0], device_nodes: [0]}, q: {numa: [0]}}
   - id: cpu=0,memory=0 steering
     placement:
       strategy: least-allocated
       weights: "cpu=0,memory=0"
       enforcement: steering
-      steering: {mode: always, trustRequests: true, requests: [{cpu: 2, memory: 4Gi, intel.com/sriov-nic: 1}, {cpu: 2, memory: 4Gi}]}
     expect: {p: {numa: [1], cpu_nodes: [1], device_nodes: [1]}, q: {numa: [0]}}

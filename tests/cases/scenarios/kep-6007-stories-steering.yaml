@@ -27,16 +27,10 @@ variants:
   - id: 1 and 3, in the kubelet
     placement: {strategy: least-allocated, enforcement: kubelet}
     expect: {a: {numa: [0]}, b: {numa: [1]}, c: {numa: [2]}, d: {numa: [3]}, e: {numa: [0]}}
-  - id: 1 and 3, steering, nothing declared
+  - id: 1 and 3, steering
     placement: {strategy: least-allocated, enforcement: steering}
-    expect: {a: {numa: [0]}, b: {numa: [1]}, c: {numa: [2]}, d: {numa: [3]}, e: {numa: [0]}}
-  - id: 1 and 3, steering, declared
-    placement:
-      strategy: least-allocated
-      enforcement: steering
-      steering: {trustRequests: true, requests: [{intel.com/vf: 1, cpu: 4, memory: 1Gi}]}
-    expect: {a: {numa: [0], cpu_nodes: [0]}, b: {numa: [1], cpu_nodes: [1], device_nodes: [1]}, c: {numa: [2]}, d: {numa: [3]}}
-  - id: 1 without devices, which nothing can steer
+    expect: {a: {numa: [0]}, b: {numa: [1], cpu_nodes: [1], device_nodes: [1]}, c: {numa: [2]}, d: {numa: [3]}, e: {numa: [0]}}
+  - id: 1 without devices, which nothing steers without the marker
     placement: {strategy: least-allocated, enforcement: steering}
     steps:
       - create: {name: a, containers: [{name: c, cpu: 4, memory: 1Gi}]}
@@ -47,7 +41,6 @@ variants:
     placement:
       strategy: least-allocated
       enforcement: steering
-      steering: {trustRequests: true, requests: [{intel.com/vf: 1, cpu: 4, memory: 1Gi}]}
     expect: {a: {numa: [0]}, b: {numa: [1]}, c: {numa: [2]}, d: {numa: [3]}}
   - id: 2, in the kubelet
     placement: {strategy: most-allocated, weights: "cpu=0", enforcement: kubelet}
@@ -58,19 +51,10 @@ variants:
       - delete: a
       - create: {name: d, containers: [{name: c, cpu: 4, memory: 1Gi, intel.com/vf: 1}]}
     expect: {a: {numa: [0]}, b: {numa: [1]}, c: {numa: [1]}, d: {numa: [1]}}
-  - id: 2, steering with the one request that still comes
+  - id: 2, steering
     placement:
       strategy: most-allocated
       weights: "cpu=0"
       enforcement: steering
-      steering: {trustRequests: true, requests: [{intel.com/vf: 1, cpu: 4, memory: 1Gi}]}
     steps: *leaving
     expect: {a: {numa: [0]}, b: {numa: [1]}, c: {numa: [1]}, d: {numa: [1], cpu_nodes: [1], device_nodes: [1]}}
-  - id: 2, steering with several requests stays off
-    placement:
-      strategy: most-allocated
-      weights: "cpu=0"
-      enforcement: steering
-      steering: {trustRequests: true, requests: [{intel.com/vf: 1, cpu: 4, memory: 1Gi}, {intel.com/vf: 1, cpu: 13, memory: 1Gi}]}
-    steps: *leaving
-    expect: {a: {numa: [0]}, b: {numa: [1]}, c: {numa: [1]}, d: {numa: [0]}}

@@ -234,12 +234,11 @@
     placement:
       enforcement: steering
       steering:
-        requests: [{example.com/gpu: many}, 1]
+        mode: always
         headroom: {cpu: -1, disk: 1}
         backof: 5m
   problems:
-    - 's.yaml:5: placement.steering.requests[0].example.com/gpu: invalid value "many"'
-    - 's.yaml:5: placement.steering.requests[1]'
+    - 's.yaml:5: placement.steering.mode: invalid value "always"'
     - 's.yaml:6: placement.steering.headroom.cpu: invalid value "-1"'
     - 's.yaml:6: placement.steering.headroom: unknown key "disk": expected one of cpu, memory'
     - 's.yaml:7: placement.steering: unknown key "backof"'

@@ -124,7 +124,7 @@ async def test_the_scenario_begins_as_the_node_is(
     assert found["kubelet"].get("topologyManagerPolicy") == ("restricted" if known else None)
     assert found["placement"] == {
         "strategy": "least-allocated",
-        "enforcement": "steering",
+        "enforcement": "preferred",
         "weights": f"{VF}=5",
         "resources": [{"name": VF, "relay": {}}],
     }
