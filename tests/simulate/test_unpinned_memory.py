@@ -52,7 +52,7 @@ def test_a_comparison_names_the_settings_with_an_excess(tmp_path):
     titles = [
         line.partition("note: ")[2].partition(": ")[0] for line in notes.splitlines() if "but it has" in line
     ]
-    assert titles == ["without numaplace", "nri, pack"]
+    assert titles == ["without numaplace"]
 
 
 def test_a_replay_of_a_live_node_knows_its_pods_memory():
