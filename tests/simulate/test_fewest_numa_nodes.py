@@ -230,7 +230,7 @@ def test_a_pod_without_an_aligned_place_gets_the_gpu_that_has_its_cpus(closeness
         pod["initContainers"] = [{"name": "side", "cpu": 2, "memory": "1Gi", "restartPolicy": "Always"}]
     nri = {"mode": "exclusive", "reservedCPUs": "0-1", "memory": False}
     steps = [creation("db", {"cpu": database, "memory": 1}), {"create": pod}]
-    placement = {"goal": "pack", "closeness": closeness, "nri": nri}
+    placement = {"goal": "pack", "closeness": closeness, "scope": "container", "nri": nri}
     played = simulate(parse({"node": node, "placement": placement, "steps": steps})).steps
     main = step_document(played[-1])["containers"][-1]
     assert (main["cpus"], main["devices"][GPU]["numa"]) == ("32-37", [2])
