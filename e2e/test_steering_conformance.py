@@ -1,6 +1,7 @@
-"""Whatever steering withholds, the kubelet's own managers do as well by every request: generated cases.
+"""The kubelet's own managers do what the plan of a turn predicts, and no pod is worse off: generated cases.
 
 ``NUMAPLACE_E2E_STEERING_CASES`` sets how many (default 1,000), ``NUMAPLACE_E2E_FIRST_SEED`` where to begin.
+Each case has three or four pods.
 """
 
 from __future__ import annotations
@@ -17,6 +18,12 @@ from harness.never_worse import SteeringTally, try_seeds
 
 CASES = int(os.environ.get("NUMAPLACE_E2E_STEERING_CASES", "1000"))
 FIRST_SEED = int(os.environ.get("NUMAPLACE_E2E_FIRST_SEED", "0"))
+GPU = "example.com/gpu"
+KINDS = (
+    *(f"under {policy}" for policy in ("best-effort", "restricted", "single-numa-node")),
+    *("in scope container", "in scope pod", "by the marker", "by devices", "in several steps"),
+    *("with an init container", "with a sidecar", "beside init containers", "in a burst"),
+)
 
 
 @pytest.fixture(scope="module")
@@ -30,7 +37,7 @@ def _two_gpus_on_each_node(steps: list[Scenario]) -> Scenario:
             "numaNodes": [
                 {"id": node, "cpus": f"{4 * node}-{4 * node + 3}", "memory": "1Gi"} for node in (0, 1)
             ],
-            "devices": [{"resource": "example.com/gpu", "numa": node, "count": 2} for node in (0, 1)],
+            "devices": [{"resource": GPU, "numa": node, "count": 2} for node in (0, 1)],
         },
         "kubelet": {
             "topologyManagerPolicy": "single-numa-node",
@@ -41,23 +48,23 @@ def _two_gpus_on_each_node(steps: list[Scenario]) -> Scenario:
     }
 
 
-def test_the_managers_follow_shown_topology_to_the_other_node(program: Path) -> None:
-    pod = {"containers": [{"name": "c", "cpu": 1, "memory": "1Mi", "example.com/gpu": 1}]}
+def test_the_managers_follow_each_step_of_a_turn(program: Path) -> None:
+    container = {"cpu": 1, "memory": "1Mi", GPU: 1}
+    containers = [{"name": name, **container} for name in "ab"]
+    turn = [{"withhold": {GPU: [f"gpu-{node}-0", f"gpu-{node}-1"]}, "grants": [GPU]} for node in (0, 1)]
     steps: list[Scenario] = [
-        {"withhold": {"resource": "example.com/gpu", "ids": ["gpu-0-0", "gpu-0-1"]}},
-        {"create": {"name": "a", **pod}},
-        {"withhold": {"resource": "example.com/gpu", "ids": []}},
-        {"create": {"name": "b", **pod}},
+        {"create": {"name": "steered", "containers": containers}, "turn": turn},
+        {"create": {"name": "after", "containers": containers}},
     ]
     with ConformanceProcess(program) as process:
         outcome = process.run(_two_gpus_on_each_node(steps))
-    places = [one["containers"][0]["affinity"] for one in outcome["steps"]]
-    cpus = [one["containers"][0]["cpus"] for one in outcome["steps"]]
-    assert (places, cpus) == ([[1], [0]], ["4", "1"])
+    places = [[(one["affinity"], one["cpus"]) for one in step["containers"]] for step in outcome["steps"]]
+    assert places == [[([1], "4"), ([0], "1")], [([0], "2"), ([1], "5")]]
+    assert outcome["steps"][0]["calls"] == [{"resource": GPU, "size": 1}] * 2
 
 
 @pytest.mark.timeout(60 + CASES)
-def test_no_request_comes_off_worse(program: Path) -> None:
+def test_no_pod_comes_off_worse(program: Path) -> None:
     workers = os.cpu_count() or 1
     parts = [range(FIRST_SEED + part, FIRST_SEED + CASES, workers) for part in range(workers)]
     total = SteeringTally()
@@ -66,4 +73,5 @@ def test_no_request_comes_off_worse(program: Path) -> None:
             total.add(tally)
     print(f"seeds {FIRST_SEED} to {FIRST_SEED + CASES - 1}: {total}")
     assert total.failures == [], "\n\n".join(total.failures)
-    assert total.steered * 10 >= CASES, "cases in which topology was withheld"
+    assert min(total.pods["steered"], total.pods["denied"]) * 5 >= CASES
+    assert [kind for kind in KINDS if total.moved[kind] * 100 < CASES] == [], "too few such pods were moved"

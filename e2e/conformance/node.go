@@ -132,13 +132,7 @@ func (n *node) addDevices(ctx context.Context, specs []DevicesSpec, preference s
 			}
 			n.plugins[spec.Resource] = p
 		}
-		var topology *pluginapi.TopologyInfo
-		for _, id := range spec.NUMA {
-			if topology == nil {
-				topology = &pluginapi.TopologyInfo{}
-			}
-			topology.Nodes = append(topology.Nodes, &pluginapi.NUMANode{ID: id})
-		}
+		topology := topologyOf(spec.NUMA)
 		for _, id := range spec.IDs {
 			if _, twice := p.devices[id]; twice {
 				return fmt.Errorf("%s has device %q twice", spec.Resource, id)

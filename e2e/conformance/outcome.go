@@ -27,6 +27,7 @@ type StepResult struct {
 	Reason     string            `json:"reason"`
 	Message    string            `json:"message"`
 	Containers []ContainerResult `json:"containers"`
+	Calls      []Call            `json:"calls,omitempty"` // only in a turn
 }
 
 // ContainerResult is what one container has right after its pod's admission. Affinity is null for no

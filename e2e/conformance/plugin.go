@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -24,7 +23,7 @@ type fakePlugin struct {
 	preference string
 	devices    map[string]*pluginapi.Device // as they are, whatever topology is published of them
 	order      []string                     // ids as the scenario lists them
-	withheld   map[string]bool              // ids that are published without topology
+	turn       *turn                        // decides the published topology; nil between turns
 
 	asked   *pluginapi.ContainerPreferredAllocationRequest // unanswered by an Allocate so far
 	chances map[string]determined                          // of the pod under admission, by its ids' key
@@ -38,24 +37,9 @@ func (p *fakePlugin) SocketPath() string                { return p.resource + ".
 func (p *fakePlugin) list() *pluginapi.ListAndWatchResponse {
 	response := &pluginapi.ListAndWatchResponse{}
 	for _, id := range p.order {
-		device := p.devices[id]
-		if p.withheld[id] {
-			device = &pluginapi.Device{ID: id, Health: device.Health}
-		}
-		response.Devices = append(response.Devices, device)
+		response.Devices = append(response.Devices, p.turn.shown(p.resource, p.devices[id]))
 	}
 	return response
-}
-
-func (p *fakePlugin) withhold(ids []string) error {
-	p.withheld = map[string]bool{}
-	for _, id := range ids {
-		if p.devices[id] == nil {
-			return fmt.Errorf("%s has no device %s", p.resource, id)
-		}
-		p.withheld[id] = true
-	}
-	return nil
 }
 
 // setHealth replaces the device, since the manager keeps the one that it was given.
@@ -101,11 +85,14 @@ func (p *fakePlugin) GetPreferredAllocation(
 }
 
 func (p *fakePlugin) Allocate(
-	_ context.Context, request *pluginapi.AllocateRequest, _ ...grpc.CallOption,
+	ctx context.Context, request *pluginapi.AllocateRequest, _ ...grpc.CallOption,
 ) (*pluginapi.AllocateResponse, error) {
 	if p.asked != nil && p.preference == preferNone {
 		p.chances[keyOf(request.ContainerRequests[0].DevicesIds)] = p.judge(p.asked)
 	}
 	p.asked = nil
+	if p.turn != nil {
+		p.turn.allocated(ctx, p.resource, request.ContainerRequests[0].DevicesIds)
+	}
 	return &pluginapi.AllocateResponse{ContainerResponses: []*pluginapi.ContainerAllocateResponse{{}}}, nil
 }

@@ -99,7 +99,7 @@ func prepare(ctx context.Context, request *Request, dir string) (*node, error) {
 func (n *node) play(ctx context.Context, index int, step *StepSpec, choosy bool, result *Result) error {
 	switch {
 	case step.Create != nil:
-		outcome, err := n.create(ctx, index, step.Create, choosy)
+		outcome, err := n.create(ctx, index, step, choosy)
 		if err == nil {
 			result.Steps = append(result.Steps, *outcome)
 		}
@@ -110,8 +110,6 @@ func (n *node) play(ctx context.Context, index int, step *StepSpec, choosy bool,
 		return n.setHealth(ctx, step.Healthy, pluginapi.Healthy)
 	case step.Unhealthy != nil:
 		return n.setHealth(ctx, step.Unhealthy, pluginapi.Unhealthy)
-	case step.Withhold != nil:
-		return n.withhold(ctx, step.Withhold)
 	default:
 		return fmt.Errorf("an empty step")
 	}
@@ -119,7 +117,8 @@ func (n *node) play(ctx context.Context, index int, step *StepSpec, choosy bool,
 
 // create admits a pod as kubelet.go's HandlePodAdditions and allocation.AddPod do: it is active while
 // it is under admission, and a refused one is Failed and so no longer active.
-func (n *node) create(ctx context.Context, index int, spec *PodSpec, choosy bool) (*StepResult, error) {
+func (n *node) create(ctx context.Context, index int, step *StepSpec, choosy bool) (*StepResult, error) {
+	spec := step.Create
 	if n.find(spec.Name) >= 0 {
 		return nil, fmt.Errorf("pod %s runs already", spec.Name)
 	}
@@ -133,7 +132,7 @@ func (n *node) create(ctx context.Context, index int, spec *PodSpec, choosy bool
 		clear(p.chances)
 	}
 	attributes := &lifecycle.PodAdmitAttributes{Pod: pod, OtherPods: others, Operation: lifecycle.AddOperation}
-	verdict := n.topology.Admit(ctx, attributes)
+	verdict, calls := n.admit(ctx, attributes, step.Turn)
 	if verdict.Admit {
 		verdict = n.fit.Admit(ctx, attributes)
 	}
@@ -143,7 +142,7 @@ func (n *node) create(ctx context.Context, index int, spec *PodSpec, choosy bool
 	}
 	outcome := &StepResult{
 		Step: index, Pod: spec.Name, Admitted: verdict.Admit, Reason: verdict.Reason, Message: verdict.Message,
-		Containers: []ContainerResult{},
+		Containers: []ContainerResult{}, Calls: calls,
 	}
 	if !verdict.Admit {
 		n.pods, n.refused[spec.Name] = others, true
@@ -152,6 +151,18 @@ func (n *node) create(ctx context.Context, index int, spec *PodSpec, choosy bool
 	outcome.Containers = containers
 	n.startContainers(ctx, pod)
 	return outcome, nil
+}
+
+// admit asks the Topology Manager, within a turn if the pod has one.
+func (n *node) admit(
+	ctx context.Context, attributes *lifecycle.PodAdmitAttributes, steps []TurnStep,
+) (lifecycle.PodAdmitResult, []Call) {
+	if len(steps) == 0 {
+		return n.topology.Admit(ctx, attributes), nil
+	}
+	t := n.beginTurn(ctx, steps)
+	verdict := n.topology.Admit(ctx, attributes)
+	return verdict, t.end(ctx)
 }
 
 // startContainers starts them in order (internal_container_lifecycle.go); an init container that is
@@ -199,18 +210,6 @@ func (n *node) setHealth(ctx context.Context, spec *HealthSpec, health string) e
 		if !p.setHealth(id, health) {
 			return fmt.Errorf("%s has no device %s", spec.Resource, id)
 		}
-	}
-	n.devices.PluginListAndWatchReceiver(klog.FromContext(ctx), spec.Resource, p.list())
-	return nil
-}
-
-func (n *node) withhold(ctx context.Context, spec *HealthSpec) error {
-	p := n.plugins[spec.Resource]
-	if p == nil {
-		return fmt.Errorf("no resource %s", spec.Resource)
-	}
-	if err := p.withhold(spec.IDs); err != nil {
-		return err
 	}
 	n.devices.PluginListAndWatchReceiver(klog.FromContext(ctx), spec.Resource, p.list())
 	return nil

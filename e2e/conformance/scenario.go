@@ -83,17 +83,16 @@ func (n *NUMAIDs) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, (*[]int64)(n))
 }
 
-// StepSpec is one step; exactly one of the fields is set. Withhold publishes the named devices of a
-// resource without topology, and all its other devices with theirs.
+// StepSpec is one step; exactly one of the fields is set, except that Turn goes with Create.
 type StepSpec struct {
 	Create    *PodSpec    `json:"create"`
 	Delete    string      `json:"delete"`
 	Healthy   *HealthSpec `json:"healthy"`
 	Unhealthy *HealthSpec `json:"unhealthy"`
-	Withhold  *HealthSpec `json:"withhold"`
+	Turn      []TurnStep  `json:"turn"`
 }
 
-// HealthSpec names devices of a resource whose health, or published topology, changes.
+// HealthSpec names devices of a resource whose health changes.
 type HealthSpec struct {
 	Resource string   `json:"resource"`
 	IDs      []string `json:"ids"`

@@ -1,12 +1,12 @@
-"""Checks with the kubelet's real managers that withheld topology harms no request.
+"""Compares the plans of turns (``core.steering.turn``) with the kubelet's real managers.
 
-The Go managers admit a case's pods. Their state is converted to what PodResources would report, and
-``choose`` decides on that, as in the daemon. Then the same managers admit every request twice: with all
-topology, and with the decided topology withheld. numaplace's predictions are compared with both outcomes.
+The Go managers admit a case's running pods. Their state is converted to what a daemon would know: the List of
+PodResources, which omits init containers, the pods' specs, and the devices in the kubelet's checkpoint.
+``plan_turn`` plans each arriving pod on that. Then the same managers admit the pod twice: with true topology,
+and with the topology of the plan's steps. Both outcomes must be as predicted, and the second no worse.
 
-PodResources does not list init containers, and their resources that no later container reuses stay allocated
-until the pod terminates. numaplace cannot predict from allocations that it cannot see, so such cases are
-counted separately.
+As in a burst, the first pod then stays, and the second is planned again on the state that the first plan
+predicts.
 """
 
 from __future__ import annotations
@@ -14,80 +14,66 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from numaplace.config.yamlfile.names import parse_cpu_list
+from numaplace.core.managers.admission import Scope
 from numaplace.core.model.device import Device
-from numaplace.core.model.mask import mask_of
-from numaplace.core.model.names import CPU, DeviceId, ResourceName
+from numaplace.core.model.mask import mask_of, width
+from numaplace.core.model.names import CPU, MARKER, DeviceId, ResourceName
+from numaplace.core.model.pod import ContainerKind, Pod
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse
-from numaplace.core.prediction.harm import Harm, Prediction, harm
 from numaplace.core.prediction.model import KubeletModel
-from numaplace.core.prediction.predict import Withheld, predict
-from numaplace.core.prediction.request import Request
-from numaplace.core.prediction.state import ManagersState, StateUnknown, state_of
-from numaplace.core.state.snapshot import Snapshot, build_snapshot
-from numaplace.core.steering.decision import SteeringDecision
-from numaplace.core.steering.guess.choose import choose
-from numaplace.core.steering.published_topology import published_devices
+from numaplace.core.prediction.state import ManagersState, StateUnknown
+from numaplace.core.state.attribution import Specs
+from numaplace.core.state.snapshot import build_snapshot
+from numaplace.core.steering.decision import Reason, Refusal
+from numaplace.core.steering.known_state import known_state
+from numaplace.core.steering.published_topology import marker_nodes, published_nodes
+from numaplace.core.steering.turn import Step, Turn, plan_turn
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.simulate.scenario.load import parse_scenario
-from numaplace.simulate.scenario.records import Health
+from numaplace.simulate.scenario.records import Create, Health
 from numaplace.simulate.scenario.records import Scenario as ParsedScenario
 from numaplace.simulate.simulator.managers import managers_for
 from numaplace.util.errors import NumaplaceError
 
 from harness.conformance import ConformanceProcess, Outcome, Scenario, normalise
-from harness.generate_steering import SteeringCase, pod_of, steering_case
+from harness.generate_steering import SteeringCase, steering_case
 from harness.shrink import shrink
-
-_TRIED = "tried"
-
 
 NO_ROOM = "OutOf"
 """The prefix of the kubelet's reason, such as OutOfcpu, when the whole node lacks a resource."""
 
+_MARKERS = {"resource": MARKER, "ids": [str(number) for number in range(12)]}
+
 
 @dataclass(slots=True)
 class SteeringTally:
-    """Counts of the compared cases.
+    """What was compared.
 
-    ``reasons`` counts the reasons for not withholding topology, and ``failures`` has a text for each failure.
-
-    ``hidden`` counts the cases in which PodResources does not show all allocations, and ``hidden_worse``
-    those among them in which a request was harmed.
+    ``pods`` counts the pods by the plan's outcome, and ``moved`` counts by kind those that steering has taken
+    to other NUMA nodes. ``failures`` has a text for each failure.
     """
 
-    cases: int = 0
-    steered: int = 0
-    requests: int = 0
-    moved: int = 0
-    hidden: int = 0
-    hidden_worse: int = 0
-    reasons: Counter[str] = field(default_factory=Counter)
+    pods: Counter[str] = field(default_factory=Counter)
+    moved: Counter[str] = field(default_factory=Counter)
     failures: list[str] = field(default_factory=list)
 
     def add(self, other: SteeringTally) -> None:
         """Add what another process has compared."""
-        self.cases += other.cases
-        self.steered += other.steered
-        self.requests += other.requests
-        self.moved += other.moved
-        self.hidden += other.hidden
-        self.hidden_worse += other.hidden_worse
-        self.reasons.update(other.reasons)
+        self.pods.update(other.pods)
+        self.moved.update(other.moved)
         self.failures.extend(other.failures)
 
     def __str__(self) -> str:
-        reasons = ", ".join(f"{count} {reason}" for reason, count in self.reasons.most_common())
-        return (
-            f"{self.cases} cases, {self.steered} with topology withheld; {self.requests} requests tried, "
-            f"{self.moved} of them went to another NUMA node than without; exposed for: {reasons}; "
-            f"{self.hidden} cases with more taken than PodResources shows, a request worse off in "
-            f"{self.hidden_worse} of them"
+        pods, moved = (
+            ", ".join(f"{count} {name}" for name, count in counts.most_common())
+            for counts in (self.pods, self.moved)
         )
+        return f"{self.pods.total()} pods ({pods}); moved by steering: {moved}"
 
 
 def try_seeds(program: Path, seeds: range, *, most_failures: int = 3) -> SteeringTally:
@@ -96,39 +82,18 @@ def try_seeds(program: Path, seeds: range, *, most_failures: int = 3) -> Steerin
     with ConformanceProcess(program) as process:
         for seed in seeds:
             case = steering_case(seed)
-            problems = _try_case(process, case, tally)
-            if problems:
-                small = _shrunk(process, case)
-                tally.failures.append(
-                    f"seed {seed}: {problems[:3]}\n{case.requests}, {case.settings}\n{json.dumps(small)}"
-                )
+            if problems := list(_Trial(process, case, tally).problems()):
+                small = json.dumps(_shrunk(process, case))
+                tally.failures.append(f"seed {seed}: {problems[:3]}\n{case.settings}\n{small}")
             if len(tally.failures) >= most_failures:
                 break
     return tally
 
 
-def _try_case(process: ConformanceProcess, case: SteeringCase, tally: SteeringTally) -> list[str]:
-    tally.cases += 1
-    trial = _Trial(process, case)
-    decision = trial.decide()
-    tally.reasons.update({str(one.reason) for one in decision.refusals})
-    problems = list(trial.problems(decision))
-    tally.steered += bool(decision.withheld)
-    tally.requests += trial.requests
-    tally.moved += trial.moved
-    if trial.hidden:
-        tally.hidden += 1
-        tally.hidden_worse += trial.worse > 0
-        return []
-    return problems
-
-
 def _shrunk(process: ConformanceProcess, case: SteeringCase) -> Scenario:
     def fails(candidate: Scenario) -> bool:
         try:
-            smaller = SteeringCase(candidate, case.requests, case.tried, case.settings, case.steerable)
-            trial = _Trial(process, smaller)
-            return not trial.hidden and bool(list(trial.problems(trial.decide())))
+            return any(_Trial(process, replace(case, scenario=candidate), SteeringTally()).problems())
         except (_RefusedScenarioError, NumaplaceError, ValueError, LookupError):
             return False
 
@@ -140,17 +105,32 @@ class _RefusedScenarioError(Exception):
     """The kubelet does not start with this scenario, or one of its steps is invalid."""
 
 
-class _Trial:
-    """One case: the kubelet's state, the decision, and each request's outcome with and without it."""
+@dataclass(frozen=True, slots=True)
+class _Arrival:
+    """A pod and the state that it meets, with its plans: ``alone`` without steering, and ``turn`` with it.
 
-    def __init__(self, process: ConformanceProcess, case: SteeringCase) -> None:
-        self.requests = self.moved = self.worse = 0
-        self._process = process
-        self._case = case
+    In a burst, the pod comes ``behind`` another.
+    """
+
+    spec: Scenario
+    pod: Pod
+    state: ManagersState
+    alone: Turn
+    turn: Turn
+    behind: _Arrival | None = None
+
+
+class _Trial:
+    """One case: the kubelet's state, and each arriving pod's outcome with and without its turn."""
+
+    def __init__(self, process: ConformanceProcess, case: SteeringCase, tally: SteeringTally) -> None:
+        self._process, self._case, self._tally = process, case, tally
         self._scenario = normalise(case.scenario)
-        self._parsed = parse_scenario(json.dumps(self._scenario), source="case")
-        managers = managers_for(self._parsed)
-        settings = self._parsed.kubelet
+        steps = [*self._scenario["steps"], *({"create": pod} for pod in case.tried)]
+        parsed = parse_scenario(json.dumps({**self._scenario, "steps": steps}), source="case")
+        self._pods = {step.pod.name: step.pod for step in parsed.steps if isinstance(step, Create)}
+        self._hardware = _hardware(parsed)
+        managers, settings = managers_for(parsed), parsed.kubelet
         self._node = KubeletModel(
             managers.topology,
             settings.policy,
@@ -158,199 +138,239 @@ class _Trial:
             managers.options,
             managers.cpu,
             managers.memory,
-            case.steerable & self._parsed.machine.devices.keys(),
+            case.steerable & {*self._hardware, MARKER},
         )
-        self._hardware = _hardware(self._parsed)
-        outcome = self._run([])
-        self._refused = not all(one["admitted"] for one in outcome["steps"])
-        self._snapshot = self._daemon_snapshot(outcome["steps"])
-        self._state = state_of(self._snapshot, cpu=managers.cpu, memory=managers.memory)
-        self.hidden = _allocated_amounts(outcome) != self._listed_amounts()
+        self._allocatable = Allocatable(cpus=managers.cpu.allocatable, memory=managers.memory.allocatable())
 
-    def _run(self, steps: Sequence[Scenario]) -> Outcome:
-        """Return the outcome of the case's steps and then of these."""
-        outcome = self._process.run({**self._scenario, "steps": [*self._scenario["steps"], *steps]})
+    def problems(self) -> Iterator[str]:
+        """Yield a text for each harmed pod and each wrong prediction."""
+        before = self._run([])
+        state = self._known_state(before)
+        if isinstance(state, StateUnknown):
+            self._tally.pods["on an unknown state"] += len(self._case.tried)
+            return
+        arrivals = [self._arrival(spec, state) for spec in self._case.tried]
+        first = arrivals[0]
+        if first.turn.after is not None and not self._has_wide_devices(first.pod):
+            arrivals.append(replace(self._arrival(self._case.tried[1], first.turn.after), behind=first))
+        # One run for all pods is faster. But a deleted pod can leave traces: on cores of unequal sizes, the
+        # kubelet may give it another pod's CPU, and then free that CPU. So a problem must also occur alone.
+        for arrival, problems in list(self._compare(arrivals, before)):
+            if problems:
+                for _, confirmed in self._compare([arrival], before):
+                    pod = json.dumps(arrival.spec) + (" in a burst" if arrival.behind else "")
+                    yield from (f"{pod}: {one}" for one in confirmed)
+
+    def _compare(
+        self, arrivals: Sequence[_Arrival], before: Sequence[Outcome]
+    ) -> Iterator[tuple[_Arrival, list[str]]]:
+        """Yield the problems of each pod. ``before`` has the outcomes of the case's own steps."""
+        steps = [step for one in arrivals for step in self._attempts(one)]
+        outcomes = iter(self._run(steps)[len(before) :])
+        refused = not all(one["admitted"] for one in before)
+        for arrival in arrivals:
+            if arrival.behind and not next(outcomes)["admitted"]:
+                return
+            stock = next(outcomes)
+            steered = next(outcomes) if arrival.turn.steers else stock
+            # No scheduler would send a pod here that the whole node has no room for, or no healthy device.
+            absent = (arrival.pod.effective_limits.keys() & self._hardware) - arrival.state.devices.keys()
+            if absent or stock["reason"].startswith(NO_ROOM):
+                self._tally.pods["not scheduled"] += 1
+            elif not self._is_visible(arrival.state, after_rejection=refused):
+                self._tally.pods["beside a group of memory"] += 1
+            else:
+                yield arrival, list(self._judge(arrival, stock, steered))
+            refused |= not stock["admitted"]
+
+    def _run(self, steps: Sequence[Scenario]) -> list[Outcome]:
+        """Return the outcomes of the case's steps and then of these."""
+        node = self._scenario["node"]
+        node = {**node, "devices": [*node.get("devices", []), _MARKERS]}
+        outcome = self._process.run(
+            {**self._scenario, "node": node, "steps": self._scenario["steps"] + [*steps]}
+        )
         if "error" in outcome:
             raise _RefusedScenarioError(outcome["error"])
-        return outcome
+        return list(outcome["steps"])
 
-    def _listed_amounts(self) -> dict[str, int]:
-        """Return the allocated amounts that PodResources shows. A device of two NUMA nodes counts twice."""
-        shown: Counter[str] = Counter()
-        for pod in self._snapshot.pods:
-            for container in pod.containers:
-                shown.update({block.type: block.size_bytes for block in container.memory})
-        for resource in (CPU, *self._hardware):
-            shown[resource] += sum(use.allocated for use in self._snapshot.per_node(resource).values())
-        return {resource: amount for resource, amount in shown.items() if amount}
+    def _arrival(self, spec: Scenario, state: ManagersState) -> _Arrival:
+        pod = self._pods[spec["name"]]
+        alone, turn = (
+            plan_turn(self._node, state, pod, settings=self._case.settings, off=off)
+            for off in (Refusal(Reason.OFF), None)
+        )
+        return _Arrival(spec, pod, state, alone, turn)
 
-    def decide(self) -> SteeringDecision:
-        """Return what the daemon would decide."""
-        states = self._state if isinstance(self._state, StateUnknown) else [self._state]
-        return choose(self._node, states, self._case.requests, settings=self._case.settings)
+    def _attempts(self, arrival: _Arrival) -> list[Scenario]:
+        """Return steps that admit the pod with true topology, then in its turn, and delete it each time."""
+        delete = {"delete": arrival.pod.name}
+        steered = [self._in_turn(arrival), delete] if arrival.turn.steers else []
+        ahead = [self._in_turn(arrival.behind)] if arrival.behind else []
+        return [*ahead, {"create": arrival.spec}, delete, *steered]
 
-    def problems(self, decision: SteeringDecision) -> Iterator[str]:
-        """Yield a text for each harmed request and each wrong prediction."""
-        units = [unit for request in self._case.tried for unit in request.units(self._node.scope)]
-        units = list(dict.fromkeys(unit for unit in units if unit.containers))
-        if not self._is_state_visible or not units:
-            return
-        steers = decision.steers
-        rounds = [_attempts(units, 0)]
-        if steers:
-            rounds += [list(self._withhold(decision)), _attempts(units, 1)]
-        created = self._run([step for part in rounds for step in part])["steps"]
-        outcomes = created[-len(units) * len(rounds[::2]) :]
-        for number, unit in enumerate(units):
-            stock = self._seen(outcomes[number])
-            if stock.prediction.reason.startswith(NO_ROOM):
-                # No scheduler would send the pod here, and the kubelet rejects it on any NUMA node.
-                continue
-            yield from self._mispredictions(unit, stock, {})
-            if steers:
-                steered = self._seen(outcomes[number + len(units)])
-                yield from self._mispredictions(unit, steered, decision.withheld)
-                yield from self._harms(unit, stock, steered)
+    def _in_turn(self, arrival: _Arrival) -> Scenario:
+        return {"create": arrival.spec, "turn": [self._published(step) for step in arrival.turn.steps]}
 
-    @property
-    def _is_state_visible(self) -> bool:
-        """Whether PodResources shows enough of the state for an exact prediction.
+    def _published(self, step: Step) -> Scenario:
+        """Return the topology that the daemon publishes for a step. Running pods' devices lose theirs too."""
+        withheld = dict(step.decision.withheld)
+        markers = marker_nodes(withheld.pop(MARKER, 0), self._node.topology)
+        hidden = {
+            resource: [
+                device.id
+                for device in self._hardware[resource].values()
+                if published_nodes(device, in_use=False, withheld=mask) != device.nodes
+            ]
+            for resource, mask in withheld.items()
+        }
+        return {"withhold": hidden, "show": {MARKER: markers}, "grants": [name for name, _ in step.grants]}
+
+    def _has_wide_devices(self, pod: Pod) -> bool:
+        """Return whether the pod may get a device of several NUMA nodes. The plugin's choice then matters."""
+        devices = (one for name in pod.effective_limits for one in self._hardware.get(name, {}).values())
+        return any(len(one.nodes) > 1 for one in devices)
+
+    def _is_visible(self, state: ManagersState, *, after_rejection: bool) -> bool:
+        """Return whether PodResources shows enough of the state for an exact prediction.
 
         It does not if memory spans a group of NUMA nodes, in two cases. PodResources omits how the memory is
         split, on which best-effort may depend. It also does not show that the memory manager has forgotten a
         group, which happens when it releases the memory of a rejected pod.
         """
-        if isinstance(self._state, StateUnknown):
-            return False
-        grouped = any(len(one.cells) > 1 for one in self._state.memory.machine.nodes.values())
-        return not (grouped and (self._refused or self._node.policy == PolicyName.BEST_EFFORT))
+        grouped = any(len(one.cells) > 1 for one in state.memory.machine.nodes.values())
+        return not (grouped and (after_rejection or self._node.policy == PolicyName.BEST_EFFORT))
 
-    def _withhold(self, decision: SteeringDecision) -> Iterator[Scenario]:
-        for resource, mask in decision.withheld.items():
-            devices = self._hardware[resource]
-            shown = published_devices(devices.values(), in_use=self._snapshot.in_use(resource), withheld=mask)
-            hidden = [device.id for device in shown if device.nodes != devices[device.id].nodes]
-            yield {"withhold": {"resource": resource, "ids": hidden}}
+    def _judge(self, arrival: _Arrival, stock: Outcome, steered: Outcome) -> Iterator[str]:
+        turn = arrival.turn
+        outcome = turn.refusal.reason if turn.refusal else "steered"
+        self._tally.pods["denied" if turn.rejected else outcome] += 1
+        yield from (f"unsteered: {one}" for one in _mispredictions(arrival.alone, stock))
+        yield from (f"in its turn: {one}" for one in _mispredictions(turn, steered))
+        if not turn.steers:
+            return
+        planned = sorted(grant for step in turn.steps for grant in step.grants)
+        calls = sorted((one["resource"], one["size"]) for one in steered.get("calls", ()))
+        if planned != [call for call in calls if call[0] in self._node.steerable]:
+            yield f"Allocate calls: planned {planned}, kubelet {calls}"
+        yield from self._harms(stock, steered)
+        if _affinities(stock) != _affinities(steered):
+            self._tally.moved.update(self._kinds(arrival))
 
-    def _mispredictions(self, unit: Request, seen: _Seen, withheld: Withheld) -> Iterator[str]:
-        """Yield a text for each difference between the prediction and the kubelet's outcome."""
-        assert isinstance(self._state, ManagersState)
-        told = predict(self._node, self._state, unit, withheld=withheld)
-        got = seen.prediction
-        pairs: list[tuple[str, object, object]] = [
-            ("admitted", told.admitted, got.admitted),
-            ("reason", told.reason, got.reason),
-            ("mask", told.mask, got.mask),
-        ]
-        if told.mask is not None:
-            pairs.append(("preferred", told.preferred, got.preferred))
-        for what, mine, theirs in pairs:
-            if mine != theirs:
-                yield f"{unit}, withheld {withheld}: {what}: predicted {mine!r}, kubelet {theirs!r}"
-        for resource, amount in told.aligned.items():
-            if told.admitted and got.admitted and got.aligned.get(resource, 0) < amount:
-                what = f"predicted {amount} aligned, kubelet {got.aligned}"
-                yield f"{unit}, withheld {withheld}: {resource}: {what}"
+    def _harms(self, stock: Outcome, steered: Outcome) -> Iterator[str]:
+        """Yield a text for each decision of the Topology Manager that is worse in the pod's turn."""
+        if not steered["admitted"]:
+            yield f"rejected in its turn: {steered['message']}"
+        for without, with_ in zip(self._units(stock), self._units(steered), strict=False):
+            before, after = self._faults(without), self._faults(with_)
+            if worse := after - before:
+                yield f"{dict(worse)}: in its turn {with_}, unsteered {without}"
 
-    def _harms(self, unit: Request, stock: _Seen, steered: _Seen) -> Iterator[str]:
-        self.requests += 1
-        self.moved += stock.prediction.mask != steered.prediction.mask
-        worse = harm(steered.prediction, instead_of=stock.prediction)
-        if worse is None and stock.on_one_node and not steered.on_one_node:
-            worse = Harm.LESS_ALIGNED
-        if worse is not None:
-            self.worse += 1
-            yield f"{unit}: {worse}: with {steered.prediction}, without {stock.prediction}"
-
-    def _seen(self, outcome: Outcome) -> _Seen:
-        """Return an outcome as a prediction, measured on the hardware's NUMA nodes."""
-        if not outcome["admitted"]:
-            return _Seen(Prediction(admitted=False, reason=outcome["reason"]), on_one_node=False)
+    def _units(self, outcome: Outcome) -> list[list[Outcome]]:
+        """Return the containers of each decision of the Topology Manager."""
         containers = outcome["containers"]
-        affinity = containers[-1]["affinity"]
-        mask = None if affinity is None else mask_of(affinity)
-        aligned: Counter[ResourceName] = Counter()
-        everywhere: list[int] = []
-        for resource, home, amount in self._allocations(containers):
-            aligned[resource] += amount if home & (mask or 0) else 0
-            everywhere.append(home)
-        one = any(all(home >> node & 1 for home in everywhere) for node in self._node.topology.nodes)
-        prediction = Prediction(
-            admitted=True, mask=mask, preferred=containers[-1]["preferred"], aligned=dict(aligned)
+        return [containers] if containers and self._node.scope is Scope.POD else [[one] for one in containers]
+
+    def _faults(self, unit: Sequence[Outcome]) -> Counter[str]:
+        """Return how far a decision's containers are from perfect alignment, on the hardware's NUMA nodes."""
+        mask = _mask(unit[0]) or self._node.topology.mask
+        held = [one for container in unit for one in self._allocations(container)]
+        together = any(all(home >> node & 1 for _, home, _ in held) for node in self._node.topology.nodes)
+        faults = Counter(
+            {"wider": width(mask), "not preferred": not unit[0]["preferred"], "split": not together}
         )
-        return _Seen(prediction, on_one_node=one)
+        for resource, home, amount in held:
+            faults[f"{resource} outside of the mask"] += 0 if together or home & mask else amount
+        return faults
 
-    def _allocations(self, containers: Sequence[Outcome]) -> Iterator[tuple[ResourceName, int, int]]:
+    def _kinds(self, arrival: _Arrival) -> list[str]:
+        withheld = {name for step in arrival.turn.steps for name in step.decision.withheld}
+        kinds = {
+            "by the marker": MARKER in withheld,
+            "by devices": bool(withheld - {MARKER}),
+            "in several steps": len(arrival.turn.steps) > 1,
+            "with an init container": any(one.kind is ContainerKind.INIT for one in arrival.pod.in_order),
+            "with a sidecar": any(one.kind is ContainerKind.SIDECAR for one in arrival.pod.in_order),
+            "beside init containers": bool(arrival.state.unseen),
+            "in a burst": arrival.behind is not None,
+        }
+        found = [kind for kind, applies in kinds.items() if applies]
+        return [f"under {self._node.policy}", f"in scope {self._node.scope}", *found]
+
+    def _allocations(self, container: Outcome) -> Iterator[tuple[ResourceName, int, int]]:
         """Yield (resource, mask of the NUMA nodes, amount) of each CPU, memory block and device."""
-        node_of = self._node.topology.node_of_cpu()
-        for container in containers:
-            for cpu in parse_cpu_list(container["cpus"]) if container["cpus"] else ():
-                yield CPU, 1 << node_of[cpu], 1
-            for block in container["memory"]:
-                yield ResourceName(block["type"]), mask_of(block["numa"]), block["size"]
-            for resource, devices in container["devices"].items():
-                for id_ in devices["ids"]:
-                    yield resource, self._hardware[resource][id_].mask, 1
+        node_of, use = self._node.topology.node_of_cpu(), _use(container)
+        for cpu in use.cpus:
+            yield CPU, 1 << node_of[cpu], 1
+        for memory in use.memory:
+            yield memory.type, mask_of(memory.nodes), memory.size_bytes
+        for block in use.devices:
+            for id_ in block.ids:
+                yield block.resource, self._hardware[block.resource][id_].mask, 1
 
-    def _daemon_snapshot(self, outcomes: Sequence[Outcome]) -> Snapshot:
-        """Return what the daemon would know: PodResources, and its own grants to init containers."""
-        pods = {one["pod"]: one["containers"] for one in outcomes if one["admitted"]}
-        init = _init_containers(self._scenario["steps"])
+    def _known_state(self, outcomes: Sequence[Outcome]) -> ManagersState | StateUnknown:
+        """Return the managers' state as the daemon reconstructs it."""
+        admitted = {one["pod"]: one["containers"] for one in outcomes if one["admitted"]}
         for step in self._scenario["steps"]:
-            pods.pop(step.get("delete"), None)
-        ours = {name: self._hardware[name] for name in self._node.steerable}
-        granted: dict[ResourceName, set[DeviceId]] = {name: set() for name in ours}
-        for pod, containers in pods.items():
-            for container in containers:
-                for resource, devices in container["devices"].items():
-                    if container["name"] in init[pod] and resource in granted:
-                        granted[resource].update(devices["ids"])
-        assert self._node.cpu is not None
-        assert self._node.memory is not None
-        foreign = tuple(
+            admitted.pop(step.get("delete"), None)
+        listed: list[PodUse] = []
+        unlisted: dict[ResourceName, set[DeviceId]] = {name: set() for name in self._hardware}
+        for name, containers in admitted.items():
+            pod, lasting = self._pods[name], []
+            for container, use in zip(pod.in_order, map(_use, containers), strict=True):
+                is_init = container.kind is ContainerKind.INIT
+                lasting += [] if is_init else [use]
+                for block in use.devices:
+                    ids = unlisted[block.resource]
+                    (ids.update if is_init else ids.difference_update)(block.ids)
+            listed.append(PodUse(*pod.key, tuple(lasting)))
+        ours = {name: devices for name, devices in self._hardware.items() if name in self._node.steerable}
+        attached = tuple(
             DeviceBlock(resource, (id_,), device.nodes)
             for resource, devices in self._hardware.items()
             for id_, device in devices.items()
             if resource not in ours and device.healthy
         )
-        return build_snapshot(
+        snapshot = build_snapshot(
             topology=self._node.topology,
-            allocatable=Allocatable(foreign, self._allocatable_cpus(), self._node.memory.allocatable()),
-            pods=[
-                PodUse("default", pod, tuple(_use(one) for one in containers if one["name"] not in init[pod]))
-                for pod, containers in pods.items()
-            ],
+            allocatable=replace(self._allocatable, devices=attached),
+            pods=listed,
             devices=ours,
-            granted={resource: frozenset(ids) for resource, ids in granted.items() if ids},
             taken_at_seconds=0.0,
         )
-
-    def _allocatable_cpus(self) -> frozenset[int]:
-        allocatable: frozenset[int] = getattr(self._node.cpu, "allocatable", frozenset())
-        return allocatable
-
-
-@dataclass(frozen=True, slots=True)
-class _Seen:
-    prediction: Prediction
-    on_one_node: bool
+        specs = {self._pods[name].key: self._pods[name] for name in admitted}
+        return known_state(
+            self._node,
+            snapshot,
+            specs=Specs(specs, initialized=specs.keys()),
+            unlisted={name: frozenset(ids) for name, ids in unlisted.items()},
+            started_seconds=-1,
+        )
 
 
-def _attempts(units: Sequence[Request], number: int) -> list[Scenario]:
-    """Return steps that create a pod of each unit and delete it again."""
-    steps: list[Scenario] = []
-    for index, unit in enumerate(units):
-        name = f"{_TRIED}-{number}-{index}"
-        steps += [{"create": pod_of(unit, name)}, {"delete": name}]
-    return steps
+def _mispredictions(turn: Turn, outcome: Outcome) -> Iterator[str]:
+    """Yield a text for each difference between a certain prediction and the kubelet's outcome."""
+    if turn.prediction is None or not turn.is_certain:
+        return
+    pairs: list[tuple[str, object, object]] = [("reason", turn.prediction.reason, outcome["reason"])]
+    units = turn.prediction.units if turn.prediction.admitted else {}
+    for container in outcome["containers"]:
+        name = container["name"]
+        if (told := units.get(name) or units.get("")) is not None:
+            pairs.append((f"{name}: mask", told.mask, _mask(container)))
+            if told.mask is not None:
+                pairs.append((f"{name}: preferred", told.preferred, container["preferred"]))
+    for what, mine, theirs in pairs:
+        if mine != theirs:
+            yield f"{what}: predicted {mine!r}, kubelet {theirs!r}"
 
 
-def _allocated_amounts(outcome: Outcome) -> dict[str, int]:
-    """Return the amounts that the managers have allocated, by resource."""
-    taken: Counter[str] = Counter()
-    for node in outcome["node"]:
-        taken.update(node["allocated"])
-    return {resource: amount for resource, amount in taken.items() if amount}
+def _mask(container: Outcome) -> int | None:
+    return None if container["affinity"] is None else mask_of(container["affinity"])
+
+
+def _affinities(outcome: Outcome) -> list[int | None]:
+    return [_mask(one) for one in outcome["containers"]]
 
 
 def _hardware(parsed: ParsedScenario) -> dict[ResourceName, dict[DeviceId, Device]]:
@@ -364,25 +384,14 @@ def _hardware(parsed: ParsedScenario) -> dict[ResourceName, dict[DeviceId, Devic
     return tables
 
 
-def _init_containers(steps: Sequence[Scenario]) -> dict[str, frozenset[str]]:
-    """Return the names of each pod's init containers, without sidecars. PodResources omits them."""
-    return {
-        step["create"]["name"]: frozenset(
-            one["name"]
-            for one in step["create"].get("initContainers", [])
-            if one.get("restartPolicy") != "Always"
-        )
-        for step in steps
-        if "create" in step
-    }
-
-
 def _use(container: Mapping[str, Any]) -> ContainerUse:
+    """Return a container's resources without its markers, as the daemon decodes them."""
     return ContainerUse(
         container["name"],
         tuple(
             DeviceBlock(ResourceName(resource), tuple(devices["ids"]), tuple(devices["numa"]))
             for resource, devices in container["devices"].items()
+            if resource != MARKER
         ),
         parse_cpu_list(container["cpus"]) if container["cpus"] else frozenset(),
         tuple(
