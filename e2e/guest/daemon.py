@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import signal
 from collections.abc import Mapping
+from typing import Any
 
 import yaml
 from guest.boot import Guest
@@ -22,6 +24,20 @@ BASE: Mapping[str, object] = {
     "cluster": {"enabled": False},
     "http": {"address": f":{DAEMON_PORT}"},
 }
+_BIN = "/opt/numaplace/bin"
+# A turn's timeouts are no settings. With the real ones, it would end before the emulated kubelet has the pod.
+_WITH_SLOW_TURNS = """
+import functools, runpy
+from numaplace.daemon.features.steering import times
+names = "list delivery confirm receipt at_rest recent arrival admission plan".split()
+slow = {f"{name}_seconds": 15 * getattr(times.Times(), f"{name}_seconds") for name in names}
+times.Times = functools.partial(times.Times, **slow)
+runpy.run_module("numaplace", run_name="__main__")
+"""
+_POST = """
+import sys, urllib.request
+print(urllib.request.urlopen(sys.argv[1], sys.argv[2].encode()).read().decode())
+"""
 
 
 class GuestDaemon:
@@ -31,6 +47,7 @@ class GuestDaemon:
         self._guest = guest
         self._process: RemoteProcess | None = None
         self._config = ""
+        self._has_gate = False
 
     def use(self, config: Mapping[str, object]) -> None:
         """Start the daemon with this configuration, or reload it if it runs. Wait until that is done."""
@@ -38,6 +55,8 @@ class GuestDaemon:
         if self.alive and text == self._config:
             return
         self._guest.agent.write(CONFIGURATION, text)
+        if self.alive and "gate" in config and not self._has_gate:
+            self.terminate()
         self._config = text
         if self.alive:
             self._reload()
@@ -51,8 +70,10 @@ class GuestDaemon:
         metrics are not mistaken for the new daemon's.
         """
         self.wait_gone()
+        self._has_gate = "gate" in yaml.safe_load(self._config)
+        command = [f"{_BIN}/python", "-c", _WITH_SLOW_TURNS] if self._has_gate else [f"{_BIN}/numaplace"]
         self._process = self._guest.agent.start(
-            ["/opt/numaplace/bin/numaplace", "run", "--config", CONFIGURATION], log=log_path("numaplace")
+            [*command, "run", "--config", CONFIGURATION], log=log_path("numaplace")
         )
 
         def listens() -> bool:
@@ -110,6 +131,11 @@ class GuestDaemon:
     def metric(self, name: str, **labels: str) -> float | None:
         """Return the value of the sample with these labels."""
         return next((value for own, value in self.samples(name) if labels.items() <= own.items()), None)
+
+    def post(self, path: str, value: object) -> Any:
+        """Send JSON from inside the guest, because the daemon accepts other clients only from the gate."""
+        url = f"http://127.0.0.1:{DAEMON_PORT}{path}"
+        return json.loads(self._guest.agent.run(f"{_BIN}/python", "-c", _POST, url, json.dumps(value)))
 
     def _get(self, path: str) -> tuple[int, str]:
         return get_page(f"http://127.0.0.1:{self._guest.ports[DAEMON_PORT]}{path}", limit_seconds=15)

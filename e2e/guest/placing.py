@@ -1,12 +1,24 @@
-"""Options for a kubelet that aligns pods, and checks of their alignment and of steering."""
+"""Options for a kubelet that aligns pods, the pods' turns, and checks of their alignment."""
 
 from __future__ import annotations
 
-from guest.site import VFIO, Site
+from collections.abc import Iterable, Mapping
+from typing import Any
+from uuid import uuid4
+
+from guest.daemon import READY_SECONDS
+from guest.node import CONFIGURATION, NODE_NAME, probe_manifest
+from guest.site import POD_SECONDS, VFIO, Site
+from harness.flows import wait_for
 from harness.kubelet import KubeletOptions
 from harness.pods import Pod
 from harness.waiters import until
 from numaplace.adapters.host.host import parse_cpulist
+
+TURNS = {"gate": {"serviceAccount": "numaplace/gate"}, "kubelet": {"configFile": CONFIGURATION}}
+"""The settings of a daemon that takes turns."""
+
+_NOT_YET = ("unavailable", "kubelet-just-started", "state-unknown")
 
 
 def aligned(policy: str) -> KubeletOptions:
@@ -34,17 +46,44 @@ def check_alignment(site: Site, pod: Pod) -> None:
     assert {vf: one["problem"] for vf, one in seen.vfio.items()} == dict.fromkeys(held.devices[VFIO], "")
 
 
-def wait_withheld(site: Site, *nodes: int) -> None:
-    """Wait until steering withholds topology of just these NUMA nodes."""
+def wait_steering(site: Site, manifest: Mapping[str, Any]) -> None:
+    """Wait until the daemon could plan the turn of such a pod."""
 
-    def withheld() -> set[int]:
-        samples = site.daemon.samples("numaplace_steering_withheld_devices")
-        return {int(labels["numa_node"]) for labels, value in samples if value}
+    def reason() -> str:
+        return str(_announce(site, manifest, check=True)["reason"])
 
     until(
-        lambda: withheld() == set(nodes),
-        f"topology of NUMA nodes {nodes} to be withheld",
-        limit_seconds=90,
-        every_seconds=0.5,
-        detail=lambda: (withheld(), site.daemon.tail(4)),
+        lambda: reason() not in _NOT_YET,
+        "the daemon to know the kubelet's state",
+        limit_seconds=READY_SECONDS,
+        every_seconds=2,
+        detail=lambda: (reason(), site.daemon.tail(4)),
+    )
+
+
+def create_in_turn(site: Site, manifest: Mapping[str, Any]) -> None:
+    """Announce a pod as the gate would, and then create it as a static pod. The daemon needs ``TURNS``."""
+    name = manifest["metadata"]["name"]
+    manifest = {**manifest, "metadata": {**manifest["metadata"], "uid": str(uuid4())}}
+    wait_steering(site, manifest)
+    response = _announce(site, manifest, check=False)
+    assert response["verdict"] == "allow", response
+    site.node.create_manifest(name, manifest)
+
+
+def run_in_turns(site: Site, pods: Iterable[Pod]) -> None:
+    """Create each pod in its turn, and wait until it runs before the next."""
+    for pod in pods:
+        create_in_turn(site, probe_manifest(pod))
+        wait_for(site.node, [pod], limit_seconds=POD_SECONDS)
+
+
+def _announce(site: Site, manifest: Mapping[str, Any], *, check: bool) -> Any:
+    metadata = {
+        "uid": "checked",
+        **manifest["metadata"],
+        "name": f"{manifest['metadata']['name']}-{NODE_NAME}",
+    }
+    return site.daemon.post(
+        "/turn", {"pod": {**manifest, "metadata": metadata}, "waitSeconds": 8, "check": check}
     )

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from guest.node import CONFIGURATION
-from guest.placing import aligned, check_alignment, wait_withheld
+from guest.placing import TURNS, aligned, check_alignment, run_in_turns
 from guest.site import NET, POD_SECONDS, VFIO, Site
 from harness.flows import run_one_by_one
 from harness.kubelet import KubeletOptions
@@ -45,13 +44,9 @@ def test_topology_manager_follows_the_strategy(site: Site, policy: str, report: 
     rows: dict[str, list[tuple[int, ...]]] = {}
     # What the kubelet does by itself is the same under all three.
     for mode in ("off", "auto") if policy == "restricted" else ("auto",):
-        steering = {"mode": mode, "requests": [EACH], "trustRequests": True}
-        site.serve("least-allocated", more={"steering": steering, "kubelet": {"configFile": CONFIGURATION}})
+        site.serve("least-allocated", more={**TURNS, "steering": {"mode": mode}})
         pods = [Pod.of(unique("p"), EACH) for _ in range(2)]
-        for number, pod in enumerate(pods):
-            if mode == "auto" and number:
-                wait_withheld(site, 0)
-            run_one_by_one(site.node, [pod], limit_seconds=POD_SECONDS)
+        run_in_turns(site, pods)
         rows[f"steering {mode}"] = site.placement().node_sequence(pods, NET)
         for pod in pods:
             check_alignment(site, pod)

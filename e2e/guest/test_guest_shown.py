@@ -12,10 +12,8 @@ from pathlib import Path
 
 import pytest
 from guest.daemon import CONFIGURATION
-from guest.node import CONFIGURATION as KUBELET_CONFIGURATION
-from guest.placing import aligned, wait_withheld
-from guest.site import NET, POD_SECONDS, VFIO, Site
-from harness.flows import run_one_by_one
+from guest.placing import TURNS, aligned, run_in_turns
+from guest.site import NET, VFIO, Site
 from harness.pods import Pod
 
 PAGE = Path(__file__).resolve().with_name("output.md")
@@ -31,12 +29,8 @@ def shown(site: Site) -> Iterator[Site]:
     site.under(aligned("single-numa-node"))
     # Its counters begin anew.
     site.daemon.kill()
-    steering = {"requests": [REQUEST], "trustRequests": True}
-    kubelet = {"configFile": KUBELET_CONFIGURATION}
-    site.serve("least-allocated", more={"steering": steering, "kubelet": kubelet})
-    run_one_by_one(site.node, [FIREWALL], limit_seconds=POD_SECONDS)
-    wait_withheld(site, 0)
-    run_one_by_one(site.node, [ROUTER], limit_seconds=POD_SECONDS)
+    site.serve("least-allocated", more=TURNS)
+    run_in_turns(site, [FIREWALL, ROUTER])
     yield site
     site.node.clear()
 
