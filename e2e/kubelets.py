@@ -23,8 +23,8 @@ SUITES = {
         "test_followed_cpus.py::test_devices_are_where_the_cpus_are",
     ),
     "steering": (
-        "test_steering_stories.py::test_user_story[1 and 3, steering, declared]",
-        "test_steering_stories.py::test_user_story[2, steering with the one request that still comes]",
+        "test_steering_stories.py::test_user_story[1 and 3]",
+        "test_steering_stories.py::test_user_story[2]",
         "test_steering_events.py::test_what_init_containers_keep",
         "test_steering_events.py::test_the_kubelet_is_killed",
     ),

@@ -18,6 +18,7 @@ from harness.landing import land
 from harness.logs import LogKeeper
 from harness.pods import Container, Pod, unique
 from harness.steering import count, wait_listed
+from harness.turns import gated, turn_request
 from harness.waiters import until
 
 VF = "example.com/vf"
@@ -83,18 +84,15 @@ def test_without_an_api_server_a_failed_pod_is_known_by_its_devices(site: Equipp
 
 
 def test_steering_returns_to_the_numa_node_of_a_failed_pod(
-    tools: Tools, scratch: Path, logs: LogKeeper, tmp_path: Path
+    tools: Tools, scratch: Path, logs: LogKeeper
 ) -> None:
     job = replace(Pod.of(unique("job"), LARGE | {"cpu": 8}), restart_policy="Never")
-    with (
-        node_of("single-numa-node", tools, scratch, logs) as site,
-        fake_cluster(tmp_path) as cluster,
-        site.daemon("least-allocated", steering={"requests": [SMALL]}, cluster=cluster) as daemon,
-    ):
-        assert land(site, [job])[0].nodes == (0,)
-        site.wait_withheld(daemon, {VF: frozenset({0})})
+    following = Pod.of(unique("next"), SMALL)
+    with node_of("single-numa-node", tools, scratch, logs) as site, gated(site, "least-allocated") as gate:
+        assert gate.land([job])[0].nodes == (0,)
+        assert gate.daemon.post("/turn", turn_request(following, check=True))["numaNodes"] == [1]
         site.node.crash(job.name)
         wait_ended(site, job)
-        cluster.mirror(site.node.kubelet)
-        site.wait_withheld(daemon, {})
-        assert land(site, [Pod.of(unique("next"), SMALL)])[0].nodes == (0,)
+        gate.report()
+        wait_listed(gate.daemon)
+        assert gate.land([following])[0].nodes == (0,)

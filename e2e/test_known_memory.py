@@ -1,7 +1,7 @@
 """Devices where the memory and hugepages of their container are, as the real memory manager takes them.
 
-Under policy ``none`` the request is known from the API server, else it is declared and the set that steering
-withholds leaves the NUMA nodes that have the memory.
+Under policy ``none`` the request is known from the API server. Otherwise the gate announces it, and the set
+that steering withholds leaves the NUMA nodes that have the memory.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from harness.logs import LogKeeper
 from harness.pods import Pod, unique
 from harness.report import Report
 from harness.steering import count
+from harness.turns import gated
 from harness.waiters import until
 from numaplace.core.model.quantity import parse_quantity
 
@@ -144,15 +145,16 @@ def test_steering_spreads_over_the_nodes_with_the_memory(aligned: EquippedNode, 
     limits, filler = {VF: 1, "memory": "4Gi"}, {"memory": "29Gi"}
     turns = {1: frozenset[int](), 2: frozenset({1}), 3: frozenset({1, 2})}
     steered = []
-    with aligned.daemon(
-        "least-allocated", weights="cpu=0,memory=0", steering={"requests": [limits]}
-    ) as daemon:
-        (filled,) = land(aligned, [guaranteed("fills-0", filler)])
+    with gated(aligned, "least-allocated", weights="cpu=0,memory=0") as gate:
+        (filled,) = gate.land([guaranteed("fills-0", filler)])
         assert filled.memory == {0}
         for _ in range(2):
             for wanted, passed_over in turns.items():
-                aligned.wait_withheld(daemon, {VF: passed_over} if passed_over else {})
-                (landed,) = land(aligned, [guaranteed("vf", limits)])
+                pod = guaranteed("vf", limits)
+                gate.begin_turn(pod)
+                assert gate.withheld() == ({VF: passed_over} if passed_over else {})
+                gate.deliver(pod)
+                (landed,) = gate.settle([pod])
                 assert landed.devices == landed.memory == {wanted}, steered
                 steered.append(landed)
     with aligned.alone():

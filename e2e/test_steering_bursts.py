@@ -1,8 +1,10 @@
 """Many pods under steering: none is refused, or less aligned, that the same kubelet by itself takes care of.
 
 Each test hands the same pods in the same order to the same kubelet twice: with plugins that only list the
-devices, and with a daemon that steers. ``NUMAPLACE_E2E_STEERING_SOAK=1`` runs both tests on all nodes, with
-200 pods at once instead of 100, and 1,000 creates and deletes instead of 240; the run's end has the numbers.
+devices, and with a daemon that takes turns. A pod that the daemon denies counts as refused.
+
+``NUMAPLACE_E2E_STEERING_SOAK=1`` runs both tests on all nodes, with 200 pods at once instead of 100, and
+1,000 creates and deletes instead of 240; the run's end has the numbers.
 """
 
 from __future__ import annotations
@@ -10,8 +12,8 @@ from __future__ import annotations
 import os
 import random
 import time
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -21,11 +23,12 @@ from harness.backend import Tools
 from harness.equipped import EquippedNode, equipped_node
 from harness.hardware import AMD, NVIDIA, VF, install
 from harness.kubelet import KubeletOptions
-from harness.landing import Landing, land, landings, per_node, refused_only, settle, vanish
+from harness.landing import Landing, land, per_node, refused_only, vanish
 from harness.logs import LogKeeper
 from harness.pods import Pod, unique
 from harness.report import Report
-from harness.steering import count, outcomes, wait_decided
+from harness.steering import count, samples
+from harness.turns import Gate, gated
 
 SOAK = os.environ.get("NUMAPLACE_E2E_STEERING_SOAK") == "1"
 OPERATIONS = 1000 if SOAK else 240
@@ -40,23 +43,21 @@ Limits = dict[str, Any]
 class Setup:
     """A kubelet: 256 CPUs, 512 GiB and 256 VFs over its NUMA nodes.
 
-    ``declared``: steering is told the requests; else it has to be right for any. Without ``memory`` there is
-    no memory manager: with three resources on 8 NUMA nodes, a kubelet that may take several nodes tries 16
-    million combinations for each pod.
+    Without ``memory`` there is no memory manager: with three resources on 8 NUMA nodes, a kubelet that may
+    take several nodes tries 16 million combinations for each pod.
     """
 
     numa_nodes: int
     policy: str
     scope: str
     memory: bool
-    declared: bool
 
 
 SETUPS = {
-    "4-single-numa-node": Setup(4, "single-numa-node", "container", memory=True, declared=True),
-    "8-restricted-pod": Setup(8, "restricted", "pod", memory=False, declared=True),
-    "4-best-effort": Setup(4, "best-effort", "container", memory=True, declared=True),
-    "8-single-numa-node-pod": Setup(8, "single-numa-node", "pod", memory=True, declared=True),
+    "4-single-numa-node": Setup(4, "single-numa-node", "container", memory=True),
+    "8-restricted-pod": Setup(8, "restricted", "pod", memory=False),
+    "4-best-effort": Setup(4, "best-effort", "container", memory=True),
+    "8-single-numa-node-pod": Setup(8, "single-numa-node", "pod", memory=True),
 }
 BURSTS = list(SETUPS) if SOAK else ["4-single-numa-node", "8-restricted-pod"]
 CHURNS = list(SETUPS) if SOAK else ["4-best-effort", "8-single-numa-node-pod"]
@@ -103,16 +104,6 @@ def site(setup: Setup, tools: Tools, scratch: Path, logs: LogKeeper) -> Iterator
         yield site
 
 
-def steering(setup: Setup, requests: Sequence[Limits]) -> dict[str, Any]:
-    """Return the daemon's settings. A fraction of a CPU is none that is exclusive: it is not declared.
-
-    With several sizes, or unknown ones, it acts only if told so.
-    """
-    whole = [{name: one for name, one in limits.items() if one != "500m"} for limits in requests]
-    mode = "auto" if setup.declared and len(requests) == 1 else "always"
-    return {"mode": mode, "requests": whole if setup.declared else []}
-
-
 def assert_no_worse(found: Sequence[Landing], stock: Sequence[Landing]) -> None:
     assert refused_only(found, stock) == []
     pairs = enumerate(zip(found, stock, strict=True))
@@ -129,46 +120,64 @@ def imbalance(site: EquippedNode, found: Sequence[Landing]) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """What became of the pods, and what the daemon says of it; ``trips`` of the circuit breaker."""
+    """What became of the pods, the responses in their ``turns``, and the circuit breaker's ``trips``."""
 
     found: Sequence[Landing]
     seconds: float
-    told: str = ""
+    turns: Mapping[str, int] = field(default_factory=dict)
     trips: float = 0.0
 
     def __str__(self) -> str:
         places = dict(sorted(per_node(self.found).items()))
-        return f"{self.seconds:.0f} s, pods per NUMA node {places}{self.told}"
+        return f"{self.seconds:.0f} s, pods per NUMA node {places}" + (
+            f"; {self.turns}" if self.turns else ""
+        )
 
 
-def alone(site: EquippedNode, pods: Callable[[], list[Landing]]) -> Run:
+@dataclass(frozen=True, slots=True)
+class NoGate:
+    """Gives pods straight to the kubelet."""
+
+    site: EquippedNode
+
+    def land(self, pods: Sequence[Pod]) -> list[Landing]:
+        return land(self.site, pods)
+
+    def delete(self, pods: Sequence[Pod]) -> None:
+        vanish(self.site, pods)
+
+
+Play = Callable[[Gate | NoGate], list[Landing]]
+
+
+def alone(site: EquippedNode, play: Play) -> Run:
     """Run the pods with plugins that only list the devices."""
     with site.alone():
         started = time.monotonic()
-        return Run(pods(), time.monotonic() - started)
+        return Run(play(NoGate(site)), time.monotonic() - started)
 
 
-def steered(site: EquippedNode, pods: Callable[[], list[Landing]], **settings: Any) -> Run:
-    """Run the pods with a daemon that steers, least allocated first."""
-    with site.daemon("least-allocated", **settings) as daemon:
-        wait_decided(daemon)
+def steered(site: EquippedNode, play: Play, *, weights: str = "") -> Run:
+    """Run the pods with a daemon that takes turns, least allocated first."""
+    with gated(site, "least-allocated", weights=weights) as gate:
         started = time.monotonic()
-        found = pods()
+        found = play(gate)
         seconds = time.monotonic() - started
-        decisions = count(daemon, "steering_prediction_duration_seconds_count")
-        spent = count(daemon, "steering_prediction_duration_seconds_sum")
-        told = f"; {outcomes(daemon)}, {1000 * spent / max(decisions, 1):.1f} ms a decision"
-        return Run(found, seconds, told, count(daemon, "steering_breaker_trips_total"))
+        turns = {
+            labels["reason"] or labels["outcome"]: int(value)
+            for labels, value in samples(gate.daemon, "turn_requests_total")
+            if value and labels["outcome"] != "checked"
+        }
+        return Run(found, seconds, turns, count(gate.daemon, "steering_breaker_trips_total"))
 
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("setup", BURSTS, indirect=True)
 def test_burst(site: EquippedNode, setup: Setup, report: Report) -> None:
-    def pods() -> list[Landing]:
-        return land(site, [Pod.of(unique("burst"), ONE) for _ in range(BURST)])
+    def play(gate: Gate | NoGate) -> list[Landing]:
+        return gate.land([Pod.of(unique("burst"), ONE) for _ in range(BURST)])
 
-    stock = alone(site, pods)
-    run = steered(site, pods, steering=steering(setup, [ONE]))
+    stock, run = alone(site, play), steered(site, play)
     report.lines += [f"burst of {BURST} pods on {setup}", f"    alone: {stock}", f"    steered: {run}"]
     assert_no_worse(run.found, stock.found)
     assert all(one.admitted and one.aligned for one in run.found)
@@ -205,7 +214,7 @@ def rounds_of(operations: int, setup: Setup, *, seed: int) -> list[Round]:
     return rounds
 
 
-def play(site: EquippedNode, rounds: Sequence[Round]) -> list[Landing]:
+def churn(gate: Gate | NoGate, rounds: Sequence[Round]) -> list[Landing]:
     """Play the rounds; return what became of every pod."""
     pods: list[Pod] = []
     found: list[Landing] = []
@@ -213,12 +222,9 @@ def play(site: EquippedNode, rounds: Sequence[Round]) -> list[Landing]:
         new = [Pod.of(unique("churn"), limits) for limits in one.creates]
         going = [pods[number] for number in one.deletes]
         for pod in going:
-            site.node.delete(pod.name)
-        for pod in new:
-            site.node.create(pod)
-        settle(site, new)
-        found += landings(site, new)
-        vanish(site, going)
+            gate.site.node.delete(pod.name)
+        found += gate.land(new)
+        gate.delete(going)
         pods += new
     return found
 
@@ -226,15 +232,10 @@ def play(site: EquippedNode, rounds: Sequence[Round]) -> list[Landing]:
 @pytest.mark.timeout(600 + 2 * OPERATIONS)
 @pytest.mark.parametrize("setup", CHURNS, indirect=True)
 def test_creates_and_deletes(site: EquippedNode, setup: Setup, report: Report) -> None:
-    rounds = rounds_of(OPERATIONS, setup, seed=7)
-    requests = [limits for limits in MIXED if VF in limits or NVIDIA in limits]
-
-    def pods() -> list[Landing]:
-        return play(site, rounds)
-
-    stock = alone(site, pods)
-    run = steered(site, pods, weights="cpu=0,memory=0", steering=steering(setup, requests))
+    play = partial(churn, rounds=rounds_of(OPERATIONS, setup, seed=7))
+    stock, run = alone(site, play), steered(site, play, weights="cpu=0,memory=0")
     title = f"{OPERATIONS} creates and deletes on {setup}"
     report.lines += [title, f"    alone: {stock}", f"    steered: {run}"]
     assert_no_worse(run.found, stock.found)
+    assert run.turns.get("steered", 0) >= len(run.found) / 4, run.turns
     assert run.trips == 0

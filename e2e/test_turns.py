@@ -1,4 +1,4 @@
-"""Turns on the real kubelet: each static pod is announced by ``POST /turn``, as the gate would."""
+"""Turns without an API server: each static pod is announced by ``POST /turn``, as the gate would."""
 
 from __future__ import annotations
 
@@ -10,13 +10,11 @@ from typing import Any
 import pytest
 from harness.backend import Tools
 from harness.conformance import normalise
-from harness.daemon import Daemon
-from harness.kubelet import NODE_NAME
 from harness.landing import land, landings, settle
 from harness.logs import LogKeeper
-from harness.pods import Pod
 from harness.scenario_node import load_case, merged, pod_of, scenario_node
 from harness.steering import count, samples
+from harness.turns import GATE, turn_request, wait_steering
 from harness.waiters import until
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import MARKER
@@ -25,12 +23,6 @@ from numaplace.simulate.simulator.run import simulate
 
 VF = "intel.com/vf"
 STORIES, _ = load_case(Path(__file__).parents[1] / "tests/cases/scenarios/kep-6007-stories-steering.yaml")
-
-
-def turn(daemon: Daemon, pod: Pod, **fields: object) -> Any:
-    manifest = pod.manifest()
-    manifest["metadata"] |= {"name": f"{pod.name}-{NODE_NAME}", "uid": pod.name}
-    return daemon.post("/turn", {"pod": manifest, "waitSeconds": 8, **fields})
 
 
 def mixed_pods() -> list[dict[str, Any]]:
@@ -60,16 +52,14 @@ def test_mixed_pods_land_where_the_kep_puts_them(
         for step in simulate(parse_scenario(json.dumps(normalise(kep)), source="case")).steps
     ]
     pods = [pod_of(step["create"]) for step in steps]
-    gate = {"gate": {"serviceAccount": "gate", "marker": True}}
     with (
         scenario_node(tools, scratch, scenario, logs=logs) as site,
-        site.daemon("least-allocated", steering={}, pods_api=True, settings=gate) as daemon,
+        site.daemon("least-allocated", steering={}, pods_api=True, settings=GATE) as daemon,
     ):
-        daemon.wait_ready()
-        until(lambda: turn(daemon, pods[0], check=True)["reason"] == "nothing-to-gain", "steering to start")
+        wait_steering(daemon)
         responses = []
         for pod in pods:
-            responses.append(turn(daemon, pod))
+            responses.append(daemon.post("/turn", turn_request(pod)))
             site.node.create(pod)
         settle(site, pods)
         assert [one.nodes for one in landings(site, pods)] == wanted, responses
@@ -79,5 +69,5 @@ def test_mixed_pods_land_where_the_kep_puts_them(
         assert not site.hidden()
 
         large = pod_of({"name": "large", "containers": [{"name": "a", "cpu": 16, "memory": "1Gi", VF: 1}]})
-        response = turn(daemon, large)
+        response = daemon.post("/turn", turn_request(large))
         assert (response["verdict"], response["reason"]) == ("reject", land(site, [large])[0].refusal)

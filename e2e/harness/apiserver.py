@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
 import yaml
 from doubles.apiserver import FakeApiServer
@@ -16,6 +17,13 @@ from harness.kubelet import NODE_NAME, Kubelet
 from harness.pods import Pod
 
 _SERVER_NAME = "kubernetes"
+
+
+def api_object(pod: Pod) -> dict[str, Any]:
+    """Return a static pod as an API server has it before its binding, under the kubelet's name for it."""
+    manifest, name = pod.manifest(), f"{pod.name}-{NODE_NAME}"
+    metadata = {**manifest["metadata"], "name": name, "uid": f"uid-{name}"}
+    return {**manifest, "metadata": metadata, "status": {"phase": "Pending"}}
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,11 +40,8 @@ class Cluster:
 
     def announce(self, pod: Pod) -> None:
         """Create a pod of this node before its kubelet has it, as happens with a scheduled pod."""
-        manifest = pod.manifest()
-        name = f"{pod.name}-{NODE_NAME}"
-        metadata = {**manifest["metadata"], "name": name, "uid": f"uid-{name}"}
-        spec = {**manifest["spec"], "nodeName": NODE_NAME}
-        self.api.put({**manifest, "metadata": metadata, "spec": spec, "status": {"phase": "Pending"}})
+        item = api_object(pod)
+        self.api.put({**item, "spec": {**item["spec"], "nodeName": NODE_NAME}})
 
     def serve_configz(self, kubelet: Kubelet) -> None:
         """Serve the kubelet's configuration. Without it, a daemon repeats its request."""

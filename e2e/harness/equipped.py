@@ -18,7 +18,6 @@ from harness.kubelet import KubeletOptions
 from harness.logs import LogKeeper
 from harness.plugin import SmallPlugin
 from harness.pods import Pod, unique
-from harness.steering import outcomes, wait_decided, withheld
 from harness.topology import SimulatedTopology
 from harness.waiters import until
 
@@ -41,7 +40,10 @@ class EquippedNode:
         pods_api: bool = False,
         steering: Mapping[str, object] | None = None,
     ) -> dict[str, object]:
-        """Return a daemon configuration for all cards of this node; it steers if ``steering`` is given.
+        """Return a daemon configuration for all cards of this node.
+
+        With ``steering``, the daemon knows the kubelet's configuration. It steers only behind a gate
+        (``harness.turns``).
 
         Without ``pods_api``, the daemon knows the pods' requests only from the API server, if there is one.
         """
@@ -57,9 +59,7 @@ class EquippedNode:
                 "podsSocket": str(kubelet.pods_socket) if pods_api else "",
                 **({} if steering is None else {"configFile": str(kubelet.config_file)}),
             },
-            "steering": {"mode": "off"}
-            if steering is None
-            else {"mode": "auto", "trustRequests": True, **steering},
+            "steering": {"mode": "off"} if steering is None else dict(steering),
             # The daemon notices a deleted pod only in the next List.
             **({} if steering is None else {"pollInterval": "500ms"}),
             "host": {
@@ -173,30 +173,6 @@ class EquippedNode:
             for resource in self.hardware.devices
             for id_, nodes in shown.get(resource, {}).items()
             if not nodes
-        )
-
-    def wait_withheld(self, daemon: Daemon, expected: Mapping[str, frozenset[int]]) -> None:
-        """Wait until exactly the free devices on these NUMA nodes have no topology at the kubelet.
-
-        A device that a pod had keeps its topology until the daemon knows that it is free again.
-        """
-        wait_decided(daemon)
-
-        def wanted() -> frozenset[str]:
-            boxes = [box for containers in self.node.held().values() for box in containers.values()]
-            taken = {id_ for box in boxes for ids in box.devices.values() for id_ in ids}
-            healthy = self.node.allocatable()
-            return frozenset(
-                id_
-                for resource, nodes in expected.items()
-                for id_ in healthy.get(resource, ())
-                if id_ not in taken and self.hardware.devices[resource][id_] in nodes
-            )
-
-        until(
-            lambda: withheld(daemon) == expected and self.hidden() == wanted(),
-            f"{dict(expected)} to be withheld",
-            detail=lambda: (withheld(daemon), sorted(self.hidden()), outcomes(daemon)),
         )
 
     def placement(self) -> Placement:

@@ -67,7 +67,9 @@ def shown_devices(socket: Path) -> dict[str, dict[str, frozenset[int]]]:
     shown: dict[str, dict[str, frozenset[int]]] = {}
     for block in reply.devices:
         nodes = frozenset(node.ID for node in block.topology.nodes)
-        shown.setdefault(block.resource_name, {}).update(dict.fromkeys(block.device_ids, nodes))
+        devices = shown.setdefault(block.resource_name, {})
+        # A device has one block for each of its NUMA nodes.
+        devices.update({id_: nodes.union(devices.get(id_, ())) for id_ in block.device_ids})
     return shown
 
 

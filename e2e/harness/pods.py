@@ -55,12 +55,16 @@ class Container:
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """A pod. Sidecars are init containers with ``sidecar=True``; init containers have ``ends=True``."""
+    """A pod. Sidecars are init containers with ``sidecar=True``; init containers have ``ends=True``.
+
+    The kubelet makes up a static pod's ``uid`` if it is empty.
+    """
 
     name: str
     containers: tuple[Container, ...]
     init_containers: tuple[Container, ...] = ()
     restart_policy: str = "Always"
+    uid: str = ""
 
     @classmethod
     def of(cls, name: str, limits: Mapping[str, str | int]) -> Pod:
@@ -77,7 +81,7 @@ class Pod:
         return {
             "apiVersion": "v1",
             "kind": "Pod",
-            "metadata": {"name": self.name, "namespace": "default"},
+            "metadata": {"name": self.name, "namespace": "default"} | ({"uid": self.uid} if self.uid else {}),
             "spec": {
                 "hostNetwork": True,
                 "restartPolicy": self.restart_policy,
