@@ -47,6 +47,8 @@ doctor's tests:
     [kubelet-config setting-may-be-invalid]
   tests/doctor/test_doctor_hugepages.py::test_each_remedy_removes_the_warning:
     [numa hugepages-missing]
+  tests/doctor/test_doctor_overcommit.py::test_each_remedy_removes_the_warning:
+    [numa memory-overcommitted]
   tests/doctor/test_doctor_configz.py::test_a_file_that_a_flag_overrides_is_reported:
     [kubelet-config file-differs]
   tests/doctor/test_doctor_pinned_memory.py::test_small_init_containers_remove_the_warning:
