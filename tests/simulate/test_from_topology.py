@@ -401,3 +401,9 @@ def test_a_port_that_manages_nvswitches_is_no_nic(read, subsystem, lanes, nics):
         scenario, notes = read(text)
         assert sum(entry["resource"] != GPU for entry in scenario["node"]["devices"]) == nics
         assert ("NVSwitches" in notes) is (nics == 1)
+
+
+def test_disks_in_the_matrix_are_no_nics(read):
+    with_disks = re.sub(r"NIC([23])\b", r"NVMe\1", smi(["GN GN"] * 2))
+    kinds = {entry["ids"][0]: entry["resource"] for entry in read(with_disks)[0]["node"]["devices"]}
+    assert kinds == {**{f"GPU{n}": GPU for n in range(4)}, "NIC0": NIC, "NIC1": NIC}
