@@ -12,9 +12,8 @@ from docs.stories_page import KUBELET, STORIES, nri_config
 from guest.boot import VFS_PER_PORT
 from guest.keeper import GuestLogs
 from guest.machine import Machine, NumaNode
-from guest.node import CONFIGURATION
 from guest.pinning import wait_connected
-from guest.placing import wait_withheld
+from guest.placing import TURNS, create_in_turn, wait_steering
 from guest.site import LIMIT_SECONDS, SOURCES, VFIO, SharedSite, Site, running_site
 from guest.testpmd import MARKER, PAGES, SIZES, VF, Output, example_pod
 from guest.wire import reflected
@@ -68,19 +67,14 @@ def wait_for_all_hugepages(site: Site, numa: int) -> None:
 
 
 def with_static_managers(site: Site, strategy: str) -> None:
-    """Use the page's kubelet. There is no API server and so no gate: the daemon is told the pods' size."""
+    """Use the page's kubelet. There is no API server, so the test stands in for the gate."""
     reservations = {
         "reservedSystemCPUs": RESERVED_CPUS,
         "systemReserved": {"memory": "100Mi"},
         "reservedMemory": [{"numaNode": numa, "limits": {"memory": "100Mi"}} for numa in (0, 1)],
     }
     site.under(KubeletOptions(extra=KUBELET | reservations))
-    settings = {
-        "gate": {"marker": True},
-        "steering": {"requests": [REQUEST], "trustRequests": True},
-        "kubelet": {"configFile": CONFIGURATION},
-    }
-    serve(site, strategy, settings)
+    serve(site, strategy, {**TURNS, "gate": {**TURNS["gate"], "marker": True}})
     until(lambda: site.node.allocatable().get(MARKER), "the marker", limit_seconds=LIMIT_SECONDS)
 
 
@@ -118,7 +112,10 @@ class Play:
         numa = self._rule.choice(pod, self._sign)
         self._rule.pods[pod.name] = (numa, pod)
         before = site.guest.free_hugepages()
-        site.node.create_manifest(pod.name, example_pod(pod.name, marker=not self._nri))
+        if self._nri:
+            site.node.create_manifest(pod.name, example_pod(pod.name, marker=False))
+        else:
+            create_in_turn(site, example_pod(pod.name, marker=True))
         wait_for(site.node, [pod], limit_seconds=SLOW_SECONDS)
         output = self._wait_for_statistics(pod.name)
         after = site.guest.free_hugepages()
@@ -181,23 +178,15 @@ def test_steering_balances_the_pods(site: Site, report: Report) -> None:
     with_static_managers(site, STORIES[1].goal)
     play = Play(site, report, sign=kep_rule.LEAST)
     play.start()
-    wait_withheld(site, 0)
     second = play.start()
     play.check()
 
     restart_daemon(site)
     # Without an API server, a pod that is deleted before the first decision suspends steering for minutes.
-    until(
-        lambda: site.daemon.samples("numaplace_steering_decisions_total"),
-        "steering to resume",
-        limit_seconds=SLOW_SECONDS,
-        every_seconds=2,
-        detail=site.daemon.tail,
-    )
+    wait_steering(site, example_pod("checked", marker=True))
     play.check()
 
     play.delete(second)
-    wait_withheld(site, 0)
     play.start()
     play.check()
     assert play.homes == [0, 1]
