@@ -99,6 +99,15 @@ def test_a_pod_starts_with_its_binding_until_the_kubelet_reports_it() -> None:
     assert times == [0, 60, 120]
 
 
+@pytest.mark.parametrize("state", ["running", "terminated"])
+@pytest.mark.parametrize(("ran", "expected"), [("00:01:00", 60), ("00:03:00", 120)])
+def test_a_static_pod_is_as_old_as_its_init_container_after_a_kubelet_restart(state, ran, expected) -> None:
+    pod = pod_json("p", {"a.com/x": "1"})
+    statuses = [{"state": {state: {"startedAt": f"1970-01-01T{ran}Z"}}}, {"state": {"waiting": {}}}]
+    pod["status"] |= {"startTime": "1970-01-01T00:02:00Z", "initContainerStatuses": statuses}
+    assert specs(*POD.read_page(text(pod)).items)["p"].started_seconds == expected
+
+
 @pytest.mark.parametrize(
     ("scheduler", "labels", "expected"),
     [
