@@ -118,5 +118,12 @@ def assess_group(
             skipped.append(FleetNode(name, problem="not replayed in time; --timeout allows more"))
     results = totals(list(replays.values()))
     active = max(group.active, key=lambda setting: group.active[setting], default=None)
-    advice = recommended(group.kind, results, strategies=strategies, active=active)
+    advice = recommended(
+        group.kind,
+        results,
+        strategies=strategies,
+        active=active,
+        goal=max(group.goals, key=lambda strategy: group.goals[strategy], default=None),
+        has_unpinned=any(one.unpinned for one in group.now),
+    )
     return Assessed(group, tuple(sorted(replays)), combined(before), results, advice, redirection)

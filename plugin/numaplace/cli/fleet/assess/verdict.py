@@ -39,6 +39,10 @@ CLAIMED_GPUS = (
 CPU_DRIVER_PLACES = "A DRA driver assigns the CPUs, and there are no devices that numaplace could choose."
 ONE_SOCKET = "set preferClosestNUMANodes. Without it, a pod can span two sockets although one has room."
 NO_SETTING = "numaplace cannot change placement here without a change of the kubelet: see docs/kubelet.md."
+NOTHING_TO_PIN = (
+    "There are no devices to choose, and no running container is Guaranteed with whole CPUs. To spread such "
+    "containers, see docs/databases.md."
+)
 OVERRIDDEN = "If your values set config.strategy, remove it: it takes precedence over goal."
 ATTACHES = "numaplace then attaches to the vendors' plugins. Check with: kubectl numaplace doctor --all-nodes"
 OLD_KUBELET = (
@@ -90,6 +94,8 @@ def _advice(assessed: Assessed) -> Iterator[str]:
         yield "no advice."
         if not kind.policy:
             yield POLICY_UNKNOWN.format(node=group.names[0])
+        elif kind.allows_nri and not kind.foreign:
+            yield with_installed_paths(NOTHING_TO_PIN)
         elif not (kind.unlocated_gpus or kind.foreign):
             yield CPU_DRIVER_PLACES if kind.cpu_driver else with_installed_paths(NO_SETTING)
         return
