@@ -9,10 +9,12 @@ import pytest
 from cluster_site import NODE, connected, created, env_of, known, settled
 from daemon_site import GPU, MACHINE, VF, build_site, http_anywhere, pod, until
 from doubles.runtime import FakeRuntime
+from gated_site import gated, in_turn
 from nri_site import PATIENT_RUNTIME, Node
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.core.state.doubts import DOUBT_SECONDS
 from numaplace.demo.emulator import ContainerSpec
+from steering_site import steering_site
 
 PACK = {"strategy": "most-allocated"}
 FAILED = {"phase": "Failed"}
@@ -93,6 +95,25 @@ async def test_the_labels_the_event_and_the_state_follow(site, api):
         assert "NUMA 1, because hardware on which a pod has just failed came last" in event
         served.clock.skip(DOUBT_SECONDS)
         await until(attracts, "the time to run out")
+
+
+async def test_steering_leads_a_retry_to_the_other_numa_node(root, api):
+    site = steering_site(root)
+    gate = {"metadata": {"namespace": "infra", "name": "gate", "uid": "g"}, "status": {"podIP": "127.0.0.1"}}
+    api.put({**gate, "spec": {"serviceAccountName": "gate", "containers": []}})
+    async with gated(site, env=env_of(site, api), **PACK) as served:
+
+        async def run(name, gpus):
+            admission = await in_turn(site, served, name, {GPU: gpus})
+            created(api, name, {GPU: gpus}, phase="Running")
+            await known(served, name)
+            await served.listed(2)
+            return site.nodes_of(admission)
+
+        assert (await run("others", 3), await run("first", 1)) == ({0}, {0})
+        await end(site, api, served, "first", FAILED)
+        await served.listed(2)
+        assert await run("retry", 1) == {1}
 
 
 @pytest.mark.parametrize("init", [(), (ContainerSpec("init", {}),)], ids=["alone", "after an init container"])
