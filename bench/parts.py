@@ -92,7 +92,7 @@ class Daemon:
             "podsSocket": str(folder / "list.sock") if pods_api else "",
             **config.get("kubelet", {}),
         }
-        file.write_text(yaml.safe_dump({**config, "kubelet": kubelet, "http": {"address": "127.0.0.1:0"}}))
+        file.write_text(yaml.safe_dump({"http": {"address": "127.0.0.1:0"}, **config, "kubelet": kubelet}))
         kept = {key: value for key, value in os.environ.items() if not key.startswith("NUMAPLACE_")}
         self.log = folder / "numaplace.log"
         with self.log.open("a") as log:
