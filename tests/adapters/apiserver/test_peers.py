@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from doubles.apiserver import FakeApiServer
 from numaplace.adapters.apiserver.client import ApiClient
-from numaplace.adapters.apiserver.peers import KNOWN_SECONDS, Peers, account_of
-from numaplace.adapters.apiserver.tokens import AUDIENCE, REFUSED_SECONDS
+from numaplace.adapters.apiserver.peers import KNOWN_SECONDS, Peers
+from numaplace.adapters.apiserver.tokens import AUDIENCE, REFUSED_SECONDS, account_of
 from numaplace.util.errors import PeerError
 
 PODS = "/api/v1/namespaces/infra/pods"

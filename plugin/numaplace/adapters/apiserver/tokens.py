@@ -1,4 +1,4 @@
-"""Authenticates the binding gate by its service account token, if the gate runs on the host network.
+"""Tells whose service account token one is: the daemon's own, or that of a gate on the host network.
 
 The gate is numaplace's admission webhook, which announces each pod to the daemon before the pod is bound. The
 daemon normally recognizes the gate by its IP address (``adapters.apiserver.peers``). On the host network that
@@ -8,6 +8,7 @@ does not work, because an overlay network can hide the address of the gate's nod
 from __future__ import annotations
 
 import asyncio
+import base64
 import math
 from collections.abc import Callable
 
@@ -24,7 +25,12 @@ The API server does not accept this audience as a credential. A token that is ca
 therefore only announce pods to a daemon, as the gate does.
 """
 
+ACCOUNT_PREFIX = "system:serviceaccount:"
 KNOWN_SECONDS, REFUSED_SECONDS, RETRY_SECONDS, REVIEW_SECONDS = 30.0, 5.0, 0.5, 2.0
+
+
+class _Claims(msgspec.Struct):
+    sub: str = ""
 
 
 class _User(msgspec.Struct):
@@ -82,3 +88,19 @@ class Tokens:
         except (PeerError, TimeoutError, ValueError):
             return None
         return status.user.username if AUDIENCE in status.audiences else ""
+
+
+def account_of(authorization: str) -> tuple[str, str] | None:
+    """Return the namespace and name of a token's service account; ``None`` for any other kind of token.
+
+    The token is numaplace's own, so its signature is not checked.
+    """
+    parts = authorization.removeprefix("Bearer ").split(".")
+    if len(parts) != 3:
+        return None
+    try:
+        claims = decode(base64.urlsafe_b64decode(parts[1] + "=" * (-len(parts[1]) % 4)), _Claims)
+    except ValueError:
+        return None
+    namespace, colon, name = claims.sub.removeprefix(ACCOUNT_PREFIX).partition(":")
+    return (namespace, name) if claims.sub.startswith(ACCOUNT_PREFIX) and colon else None
