@@ -214,7 +214,7 @@ def test_what_steering_changed_comes_before_what_was_left_to_choose() -> None:
     def steered(resource: ResourceName, found: object, mask: int) -> str:
         assert (resource, found) == (VF, ids)
         return steered_text(
-            mask, instead_of=WithoutSteering(0b01, {0b10: 12, 0b01: 37}), strategy=Strategy.LEAST_ALLOCATED
+            mask, instead_of=WithoutSteering(0b01, {0b10: 12, 0b01: 37}, Strategy.LEAST_ALLOCATED)
         )
 
     pod = use((VF, ids))

@@ -114,6 +114,16 @@ async def test_a_pod_counts_that_seemed_certain_to_fit_before_the_specs_were_rea
         assert (await turn(served, replica("next", {})))["verdict"] == "reject"
 
 
+async def test_a_model_that_stays_certain_and_wrong_costs_two_pods(root, api, monkeypatch):
+    async with after_a_restart(root, api) as (site, served):
+        monkeypatch.setattr(PodSpecs, "specs", NO_SPECS)
+        for name in "ab":
+            assert (await turn(served, replica(name, {})))["numaNodes"] == [0]
+            await rejected(site, api, served, replica(name, {}))
+            await reported(api, served, replica(name, {}))
+        assert (await turn(served, replica("c", {})))["verdict"] == "reject"
+
+
 async def test_a_list_that_is_late_lets_no_replacement_pass(root, api):
     async with after_a_restart(root, api, times=replace(TIMES, list_seconds=0.1)) as (site, served):
         await fail_once(site, api, served, {})

@@ -53,10 +53,31 @@ def test_a_rejection_denies_only_equal_pods_and_makes_the_daemon_read_the_capaci
     daemon.lists.refresh_allocatable.assert_called_once_with()
 
 
-def test_a_pod_that_is_certain_to_fit_is_not_denied(daemon):
-    daemon.reject()
+def denies_a_pod_that_is_certain_to_fit(daemon):
     new = pod("next", (2, 1, 0))
-    assert daemon.precedents.denial(new, daemon.node.turn(new)) is None
+    assert (turn := daemon.node.turn(new)).is_certain
+    return daemon.precedents.denial(new, turn) is not None
+
+
+def test_only_a_repeated_rejection_overrules_a_certain_prediction(daemon):
+    daemon.reject("first")
+    assert not denies_a_pod_that_is_certain_to_fit(daemon)
+    daemon.now += 1
+    daemon.reject("second")
+    assert denies_a_pod_that_is_certain_to_fit(daemon)
+    daemon.node.run(pod("change", (1, 1, 0)))
+    daemon.now += 1
+    daemon.reject("third")
+    assert not denies_a_pod_that_is_certain_to_fit(daemon)
+
+
+def test_pods_that_were_allowed_together_may_have_met_one_transient_cause(daemon):
+    for name in "ab":
+        daemon.precedents.announced(pod(name, (2, 1, 0)))
+    for name in "ab":
+        daemon.now += 1
+        daemon.precedents.rejected(name, AFFINITY)
+    assert not denies_a_pod_that_is_certain_to_fit(daemon)
 
 
 def test_a_pod_that_was_not_announced_is_no_precedent(daemon):

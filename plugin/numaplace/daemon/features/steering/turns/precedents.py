@@ -2,12 +2,14 @@
 
 The *binding gate*, a webhook, asks the daemon whether a pod may be bound. A rejected pod becomes a
 *precedent* (``core.steering.precedent``): the gate denies further pods with the same requests, unless the
-daemon can predict with certainty that they fit.
+daemon can predict with certainty that they fit. Then the rejection was probably transient, and it takes a
+second one to overrule the prediction.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR
 from numaplace.core.model.pod import Pod, PodUid
@@ -22,6 +24,20 @@ MAX_PRECEDENTS = 32
 
 The number is small because each pod in a burst is compared with all precedents.
 """
+
+
+@dataclass(frozen=True, slots=True)
+class _Record:
+    """A precedent, and the time at which it was noted.
+
+    ``is_presumed`` is true until the API server has reported the rejection. ``is_repeated`` is true if the
+    pod was announced after an equal pod's rejection, and the node has not changed since that one.
+    """
+
+    precedent: Precedent
+    noted_seconds: float
+    is_presumed: bool = False
+    is_repeated: bool = False
 
 
 class Precedents:
@@ -42,8 +58,7 @@ class Precedents:
         self._context, self._allocations = context, allocations
         # Maps the UID of each announced pod to the pod and the time of its announcement.
         self._announced = Recent[PodUid, tuple[Pod, float]](limit=256)
-        self._precedents: list[Precedent] = []
-        self._presumed: set[PodUid] = set()
+        self._records: list[_Record] = []
 
     def announced(self, pod: Pod) -> None:
         """Note a pod that the gate may bind."""
@@ -56,22 +71,26 @@ class Precedents:
         pod, which ends its turn. An equal pod that waits for its turn would be allowed before the API server
         reports the rejection.
         """
-        if self._is_active(pod) and (announced := self._announced.get(pod.uid)):
-            self._presumed.add(pod.uid)
-            self._add(*announced, UNEXPECTED_ADMISSION_ERROR)
+        announced = self._announced.get(pod.uid)
+        if announced and self._is_active(pod) and self._current(pod) is None:
+            self._add(*announced, UNEXPECTED_ADMISSION_ERROR, is_presumed=True)
 
     def rejected(self, uid: PodUid, reason: str) -> None:
         """Note a rejection that follows from the node's allocations, and not from withheld topology."""
-        self._presumed.discard(uid)
         if announced := self._announced.pop(uid, None):
-            self._add(*announced, reason)
+            self._add(*announced, reason, is_presumed=False)
             self._context.lists.refresh_allocatable()
 
-    def _add(self, pod: Pod, announced_seconds: float, reason: str) -> None:
-        if (allocations := self._allocations()) is not None:
-            others = [one for one in self._precedents if not same_shape(one.pod, pod)]
-            precedent = Precedent(pod, allocations, announced_seconds, reason)
-            self._precedents = [*others, precedent][-MAX_PRECEDENTS:]
+    def _add(self, pod: Pod, announced_seconds: float, reason: str, *, is_presumed: bool) -> None:
+        if (allocations := self._allocations()) is None:
+            return
+        earlier = self._current(pod)
+        is_repeated = earlier is not None and (
+            earlier.is_repeated or earlier.noted_seconds < announced_seconds
+        )
+        precedent = Precedent(pod, allocations, announced_seconds, reason)
+        record = _Record(precedent, self._context.clock(), is_presumed, is_repeated)
+        self._records = [*(one for one in self._records if one is not earlier), record][-MAX_PRECEDENTS:]
 
     def _is_active(self, pod: Pod) -> bool:
         known = self._context.announced.pods.get(pod.key)
@@ -79,28 +98,32 @@ class Precedents:
 
     def follow(self) -> None:
         """Forget the precedents that have expired, or after which the node has changed."""
-        if not self._precedents:
+        if not self._records:
             return
         now, allocations = self._context.clock(), self._allocations()
         plugin_started_seconds = now - self._context.youngest_plugin_seconds()
-        self._precedents = [
+        self._records = [
             one
-            for one in self._precedents
-            if not one.has_expired(now)
-            and plugin_started_seconds < one.announced_seconds
+            for one in self._records
+            if not one.precedent.has_expired(now)
+            and plugin_started_seconds < one.precedent.announced_seconds
             and allocations is not None
-            and one.holds(allocations)
-            and (one.pod.uid not in self._presumed or self._is_active(one.pod))
+            and one.precedent.holds(allocations)
+            and (not one.is_presumed or self._is_active(one.precedent.pod))
         ]
-        self._presumed &= {one.pod.uid for one in self._precedents}
 
     def has_one_for(self, pod: Pod) -> bool:
-        return any(same_shape(one.pod, pod) for one in self._precedents)
+        return any(same_shape(one.precedent.pod, pod) for one in self._records)
+
+    def _current(self, pod: Pod) -> _Record | None:
+        if self.has_one_for(pod):
+            self.follow()
+        return next((one for one in self._records if same_shape(one.precedent.pod, pod)), None)
 
     def denial(self, pod: Pod, turn: Turn) -> Denial | None:
         """Return the reason and the cause if the kubelet would reject the pod as it did an earlier one."""
-        if self.has_one_for(pod):
-            self.follow()
-        return next(
-            ((one.reason, cause) for one in self._precedents if (cause := one.cause_for(pod, turn))), None
-        )
+        if (record := self._current(pod)) is None:
+            return None
+        is_overruled = record.is_repeated and turn.is_certain
+        cause = record.precedent.cause_for(pod, Turn() if is_overruled else turn)
+        return (record.precedent.reason, cause) if cause else None
