@@ -55,7 +55,8 @@ def test_a_rejection_denies_only_equal_pods_and_makes_the_daemon_read_the_capaci
 
 def denies_a_pod_that_is_certain_to_fit(daemon):
     new = pod("next", (2, 1, 0))
-    assert (turn := daemon.node.turn(new)).is_certain
+    turn = daemon.node.turn(new)
+    assert turn.is_certain
     return daemon.precedents.denial(new, turn) is not None
 
 

@@ -269,7 +269,8 @@ async def test_a_busy_pod_that_its_predecessors_topology_rejects_opens_the_circu
         for pod in (large, unbound):
             await store(api, served, pod)
         await until(lambda: queue_of(served).state_after is not None)
-        served.steerer.pod_rejected(read_pod(msgspec.json.encode(manifest(gpus("large", 3)))))
+        large = read_pod(msgspec.json.encode(manifest(gpus("large", 3))))
+        served.steerer.pod_rejected(large, "TopologyAffinityError")
         assert served.steerer.suspension.trips == 1
 
 
@@ -464,7 +465,8 @@ async def test_a_pod_that_its_predecessors_topology_rejects_opens_the_circuit_br
         let_wait(served, ADMISSIONS_SHARE)
         assert (await response)["numaNodes"] == [0]
         assert hidden(site, GPU) == {0}
-        served.steerer.pod_rejected(read_pod(msgspec.json.encode(manifest(gpus("large", 3)))))
+        large = read_pod(msgspec.json.encode(manifest(gpus("large", 3))))
+        served.steerer.pod_rejected(large, "TopologyAffinityError")
         assert served.steerer.suspension.trips == 1
 
 

@@ -107,8 +107,8 @@ def test_nothing_is_named_without_a_list_or_the_pods_spec(daemon):
 
 def unmarked(node, specs, *, gate_namespace="infra"):
     settings = SimpleNamespace(choice=SPREAD, gate_namespace=gate_namespace)
-    controller = SimpleNamespace(context=SimpleNamespace(announced=specs), settings=settings)
-    return Unmarked(controller, node.model, node.snapshot()).running()
+    context = SimpleNamespace(announced=specs, settings=settings, model=node.model)
+    return Unmarked(context, node.snapshot()).running()
 
 
 @pytest.mark.parametrize("is_served", [True, False])
