@@ -147,14 +147,6 @@ WORLDS = (
         loads=(1.6,),
     ),
     World(
-        name="gpu-2x4-one-size",
-        title="2 NUMA nodes with 4 GPUs each; every job asks for 2 GPUs",
-        nodes=2,
-        capacity={GPU: 4},
-        requests=sizes({2: 1.0}),
-        loads=(1.2,),
-    ),
-    World(
         name="gpu-8x1",
         title="8 NUMA nodes with one GPU each, 4 to a socket; jobs of 1, 2, 4 and 8 GPUs (45, 30, 20, 5 %)",
         nodes=8,

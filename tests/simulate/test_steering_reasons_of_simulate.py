@@ -138,7 +138,6 @@ def test_steering_is_not_blamed_for_a_pod_that_fits_nowhere(run, amounts):
     text = " ".join(run("explain", document).split())
     assert "Pod p0: rejected" in text
     assert "the kubelet rejects" not in text
-    assert "without steering it would be admitted" not in text
 
 
 def test_explain_shows_the_wide_candidates_of_a_wide_request(run):

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from numaplace.cli.output.table import NOTHING, YELLOW, amount, paint, render_table, sizes, table_with_details
 from numaplace.cli.simulation.steering_reasons import steered_reason, unsteered_reason
-from numaplace.core.managers.admission import is_manager_rejection
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import CPU, ResourceName
 from numaplace.core.model.ranges import ranges
@@ -73,7 +72,7 @@ def _created(step: Created, *, colour: bool) -> Iterator[Row]:
         failed = step.containers[-1].name if step.containers else ""
         yield (
             _padded(*first, failed, paint("no", YELLOW, colour=colour)),
-            f"{step.reason}: {step.message}{_refused_by_steering(step)}",
+            f"{step.reason}: {step.message}",
         )
         return
     for container in step.containers:
@@ -89,13 +88,6 @@ def _created(step: Created, *, colour: bool) -> Iterator[Row]:
         details = [f"{name}: {' '.join(held.ids)}" for name, held in container.devices.items()]
         yield cells, "\n".join((*details, *_why_of(step, container)))
         first = ("", "")
-
-
-def _refused_by_steering(step: Created) -> str:
-    """Return a note if the kubelet would have admitted the rejected container without steering."""
-    is_topological = step.steering and is_manager_rejection(step.reason, step.message)
-    stock = step.steering[-1].stock if is_topological else None
-    return "; without steering it would be admitted" if stock is not None and stock.admitted else ""
 
 
 def _why_of(step: Created, container: ContainerResult) -> Iterator[str]:
