@@ -84,7 +84,7 @@ def test_a_resource_without_topology():
         ({"goal": "spread", "enforcement": "off"}, "single-numa-node", "off", 0),
         ({"goal": "spread", "nri": {"mode": "exclusive"}}, "none", "nri", 1),
         ({"resources": OWN}, "none", "preferred", 1),
-        ({"strategy": "least-allocated"}, "single-numa-node", "steering", 1),
+        ({"strategy": "least-allocated"}, "single-numa-node", "gate", 1),
         ({"strategy": "least-allocated", "steering": {"mode": "off"}}, "single-numa-node", "preferred", 0),
     ],
 )

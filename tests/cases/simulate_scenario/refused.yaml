@@ -180,7 +180,7 @@
   problems:
     - 's.yaml:2: placement.strategy: invalid value "packed": must be one of none, most-allocated, least-allocated'
     - 's.yaml:2: placement.weights: invalid entry "cpu=101"'
-    - 's.yaml:2: placement.enforcement: invalid value "nobody": must be one of off, kubelet, preferred, steering, gate, nri'
+    - 's.yaml:2: placement.enforcement: invalid value "nobody": must be one of off, kubelet, preferred, gate, nri (steering means gate)'
 - id: an unknown goal
   text: |
     node: {numaNodes: [{id: 0, cpus: "0-3", memory: 8Gi}]}

@@ -66,12 +66,12 @@ def evictions(now: Snapshot, total: Amounts, *, spread: bool) -> list[tuple[PodK
     )
     now, members = merged_sharers(replace(now, pods=tuple(holding)))
     capacity = {name: now.usage(name, now.topology.mask).allocatable for name in now.tallies}
-    freed: dict[PodKey, list[Held]] = {}
+    freed: dict[PodKey, list[Held]] = {pod.key: [] for pod in now.pods}
     weights: dict[PodKey, float] = {}
     for pod in now.pods:
         held = _summed(now, pod.containers)
         healthy = tuple(_healthy_part(now, container) for container in pod.containers)
-        freed[pod.key] = held if healthy == pod.containers else _summed(now, healthy)
+        freed[pod.key] += held if healthy == pod.containers else _summed(now, healthy)
         # The weight is the pod's share of the node, summed over the resources. Pods that share a device must
         # be evicted together, so they were merged into one pod above, which weighs more than any single pod.
         share = sum([amount / (capacity.get(name) or 1) for name, _, amount in held])
