@@ -59,7 +59,7 @@ def codes_in_source(*, skipped_levels=()):
         for code in literal_codes(check, *names, skipped_levels=skipped_levels)
     }
     # The other reasons that need an action are reported with their own code.
-    with_another_code = {"steering-off", "held-off-after-a-refusal"}
+    with_another_code = {"steering-off", "held-off-after-a-refusal", "nothing-steerable"}
     reasons = {reason for reason, remedy in STEERING_REMEDIES.items() if remedy != NO_ACTION}
     return codes | {f"steering {reason}" for reason in reasons - with_another_code}
 

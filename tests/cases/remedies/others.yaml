@@ -73,8 +73,6 @@ doctor's tests:
     [relay bypassed-repeatedly]
   tests/daemon/remedies/test_history_remedies.py::test_a_plugin_that_has_left_the_relay_is_attached_or_redirected_again:
     [relay plugin-left-relay]
-  tests/daemon/remedies/test_history_remedies.py::test_steering_without_the_gate_spares_a_larger_pod:
-    [steering circuit-breaker-open]
   tests/daemon/remedies/test_history_remedies.py::test_steering_with_the_gate_spares_a_larger_pod:
     [steering circuit-breaker-open]
   tests/daemon/remedies/test_balance_remedy.py::test_recreating_the_named_pods:
