@@ -669,7 +669,6 @@ async def test_unknown_requests_are_named(ask: Site) -> None:
         ({"topologyManagerPolcy": "restricted"}, None, 2, '"topologyManagerPolicy"'),
         ({"apiVersion": "v1", "maxPods": 5}, None, 2, "v1beta1"),
         ({"kind": "Pod"}, None, 2, "KubeletConfiguration"),
-        ("maxPods: 5\nmaxPods: 6", None, 2, "change.yaml:2"),
         ("maxPods: [", None, 2, "change.yaml"),
         ("# nothing", None, 2, "no settings"),
     ],
@@ -686,6 +685,11 @@ async def test_a_kubelet_that_can_stall_already_can_be_changed(ask: Site) -> Non
         has, change={"maxPods": 5}, layout=[(4, 8, 1)] * 8, pods=[{"cpu": "2", "memory": "1Gi"}]
     )
     assert (result.code, read_yaml(result.out)["maxPods"]) == (0, 5)
+
+
+async def test_a_repeated_key_takes_its_last_value_as_in_the_kubelet(ask: Site) -> None:
+    result = await ask(EKS, change="maxPods: 5\nmaxPods: 6")
+    assert (result.code, read_yaml(result.out)) == (0, HEADER | {"maxPods": 6})
 
 
 async def test_a_file_is_merged_as_a_drop_in(ask: Site) -> None:
