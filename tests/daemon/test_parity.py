@@ -24,7 +24,7 @@ from numaplace.adapters.nri.values import Resources
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.config.placement import placement_settings
-from numaplace.config.schema import Config
+from numaplace.config.schema import Config, GateConfig
 from numaplace.config.settings import setting_names
 from numaplace.config.walk import build
 from numaplace.config.yamlfile.document import parse_document
@@ -485,7 +485,6 @@ CARRIED = {
     "nri.reservedCPUs": "0-1",
     "nri.policyOptions": {"full-pcpus-only": "true"},
     "nri.sharedMin": 2,
-    "steering.mode": "off",
     "steering.kubeletVersions": ["1.36"],
     "steering.headroom.cpu": 2,
     "steering.headroom.memory": "1Gi",
@@ -523,6 +522,7 @@ def test_every_configuration_key_is_accounted_for() -> None:
         *CARRIED,
         *NOTED,
         *OF_PLUGINS,
+        "steering.mode",
         *(pattern for group in IRRELEVANT.values() for pattern in group),
     ]
     matches = {
@@ -551,6 +551,14 @@ def test_from_node_carries_the_key(key, value, pins) -> None:
     assert section != placement_section(Config(), pins=pins)[0] or (pins and key == "gate.serviceAccount")
     document = {"node": {"numaNodes": [{"id": 0, "cpus": "0-3"}]}, "placement": section}
     assert parse_scenario(json.dumps(document), source="scenario").placement == placement_settings(config)
+
+
+@pytest.mark.parametrize(("mode", "enforcement"), [("auto", "gate"), ("off", "preferred")])
+def test_from_node_steers_with_the_gate_unless_that_is_off(mode, enforcement) -> None:
+    config = Config(
+        gate=GateConfig(service_account="a/b"), steering=config_with("steering.mode", mode).steering
+    )
+    assert placement_section(config, pins=False)[0]["enforcement"] == enforcement
 
 
 @pytest.mark.parametrize(("attach", "attached"), [(True, [GPU]), (False, None)])

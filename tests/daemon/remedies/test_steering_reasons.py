@@ -84,7 +84,10 @@ async def test_steering_that_is_switched_off(root):
 async def test_a_daemon_without_the_gate(root):
     own = {"gate": None, "resources": [{"name": GPU, **SOURCES[GPU]}]}
     async with described_node(root, SPREAD, {"plugins": {GPU: None}, "config": own}) as node:
-        await assert_reported(node, REMEDIES[Reason.NO_GATE].for_node)
+        assert REMEDIES[Reason.NO_GATE].for_node in (await node.warnings())["steering no-gate"]["advice"]
+        (listed,) = (await node.document("nodes"))["nodes"]
+        assert [one["part"] for one in listed["off"]] == ["steering"]
+        assert "--set goal=spread" in await node.text("assess")
 
 
 async def test_an_open_circuit_breaker(root):
