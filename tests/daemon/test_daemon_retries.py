@@ -7,8 +7,9 @@ from dataclasses import replace
 
 import pytest
 from cluster_site import NODE, connected, created, env_of, known, settled
-from daemon_site import GPU, MACHINE, VF, build_site, http_anywhere, pod, until
+from daemon_site import GPU, MACHINE, SOURCES, VF, build_site, http_anywhere, pod, until
 from doubles.runtime import FakeRuntime
+from dra_objects import NUMA, claim, device_class, entry, resource_slice
 from gated_site import gated, in_turn
 from nri_site import PATIENT_RUNTIME, Node
 from numaplace.adapters.host.host import parse_cpulist
@@ -75,13 +76,34 @@ async def test_a_failure_during_a_break_of_the_watch_counts(site, api):
         assert site.nodes_of(await start(site, api, served, "retry", {GPU: 1})) == {1}
 
 
-async def test_the_labels_the_event_and_the_state_follow(site, api):
+@pytest.fixture
+def attracts(api):
+    """Return a function that says whether the Node's labels attract pods with GPUs."""
     api.objects.create("/api/v1/nodes", {"metadata": {"name": NODE, "labels": {}}})
+    nodes, path = api.objects.by_path, f"/api/v1/nodes/{NODE}"
+    return lambda: "leftover.nvidia.com.numaplace.io/gpu" in nodes[path]["metadata"]["labels"]
 
-    def attracts():
-        labels = api.objects.by_path[f"/api/v1/nodes/{NODE}"]["metadata"]["labels"]
-        return "leftover.nvidia.com.numaplace.io/gpu" in labels
 
+async def test_the_gap_of_claimed_gpus_attracts_no_pod(site, api, attracts):
+    api.put(resource_slice([entry(f"gpu-{n}", {NUMA: n // 4}) for n in range(8)]))
+    api.put(device_class(GPU))
+    own = [{"name": VF, **SOURCES[VF]}]
+    async with connected(site, api, **PACK, resources=own, cluster={"fitLabels": True}) as served:
+        for name, gpu in (("other", "gpu-0"), ("first", "gpu-1")):
+            api.put(claim(name, {"gpu": gpu}))
+            claims = [{"name": "c", "resourceClaimName": name}]
+            main = {"name": "main", "resources": {"claims": [{"name": "c"}]}}
+            spec = {"nodeName": NODE, "containers": [main], "resourceClaims": claims}
+            api.put({"metadata": {"namespace": "default", "name": name, "uid": f"uid-{name}"}, "spec": spec})
+        await until(lambda: served.node.services.state.now.claims.of(("default", "first"), "main"))
+        await until(attracts)
+        api.put({**api.pods["default", "first"], "status": FAILED})
+        await until(lambda: not attracts())
+        served.clock.skip(DOUBT_SECONDS)
+        await until(attracts, "the time to run out")
+
+
+async def test_the_labels_the_event_and_the_state_follow(site, api, attracts):
     async with connected(site, api, **PACK, cluster={"fitLabels": True}, http=http_anywhere()) as served:
         await start(site, api, served, "others", {GPU: 3})
         await start(site, api, served, "first", {GPU: 1})
