@@ -24,10 +24,7 @@ placement:
   strategy: least-allocated
   weights: "cpu=0,memory=0"
   enforcement: steering
-  steering:
-    mode: always  # two sizes: by itself it would stay off
-    requests: [{intel.com/vf: 1, cpu: 2, memory: 4Gi}, {intel.com/vf: 2, cpu: 6, memory: 8Gi}]
-    trustRequests: true
+  steering: {mode: auto}  # after the upgrade step, which removes requests, trustRequests and mode: always
 allocated:
   - {numa: 0, cpu: 8, memory: 32Gi, intel.com/vf: 6}
   - {numa: 1, cpu: 24, memory: 96Gi, intel.com/vf: 2}
