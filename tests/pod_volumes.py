@@ -35,7 +35,7 @@ def pod_with(*volumes, owner="StatefulSet", is_controller=True, second=None, ini
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": "p", "ownerReferences": [reference] if owner else []},
-        "spec": spec | {"volumes": list(volumes)},
+        "spec": spec | {"volumes": list(volumes), "automountServiceAccountToken": False},
     }
 
 

@@ -120,7 +120,12 @@ class LateNode:
         self.worker.daemon.wait_ready()
 
     def reset(self, *, as_new=False):
-        """Return when only the kubelet runs again. It rejects the pods, because they lack their devices."""
+        """Boot, and wait until the kubelet has rejected the pods, because they lack their devices."""
+        self.boot(as_new=as_new)
+        self.cluster.wait(lambda: not self.cluster.phases()["Running"], "the kubelet to reject the pods")
+
+    def boot(self, *, as_new=False):
+        """End all programs and containers. Return when only the kubelet runs again."""
         for program in (self.worker.kubelet, self.worker.daemon, self.plugin):
             program.kill()
         self.worker.runtime.reset()
@@ -131,7 +136,11 @@ class LateNode:
             shutil.rmtree(self._folder.with_name("kubelet") / "pki")
         self.worker.kubelet.start()
         self.cluster.wait(lambda: not self.offers(MARKER), "the kubelet's first status")
-        self.cluster.wait(lambda: not self.cluster.phases()["Running"], "the kubelet to reject the pods")
+
+    def empty_dir(self, pod, name):
+        """Return the directory of a pod's emptyDir volume."""
+        pods = self.directory.with_name("pods")
+        return pods / pod["metadata"]["uid"] / "volumes/kubernetes.io~empty-dir" / name
 
     def upgrade(self):
         """Replace the daemon as a DaemonSet with a surge does. Return once the old daemon has exited."""

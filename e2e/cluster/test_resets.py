@@ -8,8 +8,11 @@ import time
 
 import pytest
 from cluster.builds import built
+from cluster.fit_chart import INJECT, admitted, policies
 from cluster.gated import MARKER, PODS, gated_cluster, setting
 from cluster.late_node import LateNode, late_worker
+from harness.pods import Pod
+from numaplace.core.model.marker import SPARED
 
 RESETS, REPLICAS = int(setting("RESETS", "3")), 24
 KUBELETS = ("kubelet", "older_kubelet")
@@ -138,3 +141,57 @@ def test_after_a_restart_of_one_program_the_marker_does_not_wait_for_the_network
         node.pods_by_numa_node(8)
     assert worker.rejections()[rejections:] == []
     worker.daemon.wait_ready()
+
+
+@contextlib.contextmanager
+def labelled_default_namespace(cluster, *, by_webhook):
+    path, probe = "/api/v1/namespaces/default", Pod.of("probe", {"cpu": 1, "memory": "1Gi"}).manifest()
+    with policies(cluster, "spread", by_webhook=by_webhook):
+        cluster.api.patch(path, {"metadata": {"labels": INJECT}})
+        try:
+            cluster.wait(lambda: MARKER in str(admitted(cluster, probe)), "the marker")
+            yield
+        finally:
+            cluster.api.patch(path, {"metadata": {"labels": dict.fromkeys(INJECT)}})
+
+
+def stateful_set_with_data(cluster, node, name, limits):
+    """Return the pod of a new StatefulSet, and a file in its only volume, an emptyDir."""
+    spec, labels = Pod.of(name, limits).manifest()["spec"], {"app": name}
+    spec["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+    spec["volumes"] = [{"name": "data", "emptyDir": {}}]
+    spec["nodeSelector"] = {"kubernetes.io/hostname": node.worker.name}
+    body = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}}
+    running = cluster.phases()["Running"]
+    cluster.api.create(
+        "/apis/apps/v1/namespaces/default/statefulsets", {"metadata": {"name": name}, "spec": body}
+    )
+    cluster.wait_running(running + 1)
+    pod = cluster.pods()[f"{name}-0"]
+    file = node.empty_dir(pod, "data") / "rows"
+    file.write_text("the only copy")
+    return pod, file
+
+
+@pytest.mark.parametrize(("kubelet", "by_webhook"), [("kubelet", False), ("older_kubelet", True)])
+def test_a_labelled_namespaces_stateful_set_keeps_its_only_data(gated, nodes, kubelet, by_webhook):
+    """Its twin has the marker in its manifest, and shows what the label would otherwise cost."""
+    node = nodes[kubelet]
+    with labelled_default_namespace(gated, by_webhook=by_webhook):
+        _, twins_file = stateful_set_with_data(gated, node, "twin", DATABASE)
+        pod, file = stateful_set_with_data(gated, node, "kept", {"cpu": 4, "memory": "128Mi"})
+        events = (
+            f"/api/v1/namespaces/default/events?fieldSelector=involvedObject.uid={pod['metadata']['uid']}"
+        )
+        gated.wait(lambda: any(SPARED in one["message"] for one in gated.api.items(events)), "the Event")
+        assert SPARED in gated.plugin("doctor", node.worker.name, "-o", "json").stdout
+
+        node.boot()
+        try:
+            gated.wait(lambda: not twins_file.exists(), "the kubelet to delete the twin's data")
+            gated.wait(lambda: "kept-0" in node.worker.runtime.all_running(), "the pod to run again")
+            assert gated.pods()["kept-0"]["metadata"]["uid"] == pod["metadata"]["uid"]
+            assert file.read_text() == "the only copy"
+        finally:
+            node.start_plugin()
+            node.start_daemon()
