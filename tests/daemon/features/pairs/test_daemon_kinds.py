@@ -166,6 +166,31 @@ async def test_a_port_that_manages_nvswitches_is_allocated_last_and_forms_no_pai
             assert "pci-path-unknown" not in await server.text("doctor", "-o", "json")
 
 
+@pytest.mark.parametrize("order", [(VF, MODEL), (MODEL, VF)])
+async def test_each_gpu_gets_the_nic_whose_data_direct_function_is_beside_it(root, api, order):
+    layout = ["(N(G)) (N(G)) N N", "N"]
+    found = [Device(one.path[-1], (one.numa,)) for one in servers.functions(layout)]
+    direct, gpus, nics = found[0:4:2], found[1:4:2], found[4:6]
+    async with vendor_server(root, api, layout) as server:
+        tree = server.site.host.tree
+        for uuid, function, nic in zip((b"a", b"b"), direct, reversed(nics), strict=True):
+            for address in (function.id, nic.id):
+                server.site.host.connectx(address)
+                tree.path(f"{tree.pci(address)}/vpd").write_bytes(b"\x90\4\0V3\1%s\x78" % uuid)
+            tree.file(f"{tree.pci(function.id)}/device", "0x2100")
+            tree.file(f"{tree.pci(function.id)}/class", "0x080100")
+        async with server.serving(strategy="most-allocated", variables=True):
+            await attach(server, KUBEVIRT, gpus)
+            await attach(server, SRIOV, nics)
+            pairs = {}
+            for name in "ab":
+                admitted = await server.site.admit(name, {MODEL: 1, VF: 1}, resource_order=order)
+                (gpu,), (nic,) = (admitted.containers["main"][one] for one in (MODEL, VF))
+                assert admitted.edits["main"][order[-1]].env["NUMAPLACE_GPU_NIC_PCI"] == nic
+                pairs[gpu] = nic
+    assert pairs == {gpus[0].id: nics[1].id, gpus[1].id: nics[0].id}
+
+
 async def test_a_pod_without_gpus_gets_only_as_many_switch_ports_as_nics_are_missing(root, api):
     layout = ["N N N", "N N"]
     ports = [Device(one.path[-1], (one.numa,)) for one in servers.functions(layout)]
