@@ -24,10 +24,11 @@ def check_room(session: Session) -> bool:
     if beside_old:
         lines += ["warning: these nodes are full, so their old daemons keep serving:", _causes(beside_old)]
     if waiting:
-        lines.append(
-            "A new daemon evicts no pod. It starts by itself when a pod on its node ends; until then, "
-            "rollout status and Helm's --wait time out. A lower resources.requests in the chart may fit now."
-        )
+        lines += [
+            "A new daemon evicts no pod. It starts by itself when a pod on its node ends.",
+            "Until then, kubectl rollout status and Helm's --wait do not succeed.",
+            "To start it sooner, lower the chart's resources.requests.",
+        ]
         lines += _replacement(session, beside_old)
     if everywhere:
         lines += _held_back(session)
