@@ -39,6 +39,12 @@ def test_an_upgrade_that_waits_is_only_a_warning(reasons, awaited):
     assert DELETE in done.err
 
 
+@pytest.mark.parametrize(("kubelet", "is_advised"), [("v1.36.0", True), ("v1.37.2", False)])
+def test_an_old_kubelet_needs_a_restart_of_the_plugin_after_the_deletion(kubelet, is_advised):
+    cluster = FakeCluster(daemon("full"), waiting(), node("full", "nvidia.com/gpu=8=8", kubelet=kubelet))
+    assert ("restart-plugins full --vendor nvidia" in cluster.plugin("doctor").err) == is_advised
+
+
 def test_the_old_daemon_is_not_sacrificed_for_a_larger_one():
     said = FakeCluster(daemon("full"), waiting(cpu="500m")).plugin("doctor").err
     assert ("waits for cpu 500m" in said, "kubectl delete" in said) == (True, False)

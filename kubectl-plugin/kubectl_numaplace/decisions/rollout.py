@@ -13,7 +13,10 @@ import math
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
+from kubectl_numaplace.decisions.plugins import VendorsByNode, vendors_on
 from kubectl_numaplace.records.daemons import Daemon, DaemonSet
+from kubectl_numaplace.records.nodes import Node
+from kubectl_numaplace.records.plugins import NVIDIA
 
 
 class Stall(NamedTuple):
@@ -74,6 +77,15 @@ def find_stall(daemon_set: DaemonSet, daemons: Iterable[Daemon], down_nodes: Col
         return None
     has_unready_update = any(not pod.is_ready and pod.intended_node not in down for pod in new)
     return Stall(daemon_set, sorted(down), sorted(old), has_unready_update)
+
+
+def restarts_after_exit(nodes: Iterable[Node], names: Collection[str]) -> VendorsByNode:
+    """Return the plugins to restart if the daemons of the named nodes exit before their successors start."""
+    return {
+        node.name: (NVIDIA,)
+        for node in nodes
+        if node.name in names and node.needs_hand_back and NVIDIA in vendors_on(node)
+    }
 
 
 def _pods_of(daemon_set: DaemonSet, daemons: Iterable[Daemon]) -> list[Daemon]:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from kubectl_numaplace.commands import advice
 from kubectl_numaplace.console import indented, printable
-from kubectl_numaplace.decisions.rollout import Waiting, find_waiting, held_back
+from kubectl_numaplace.decisions.rollout import Waiting, find_waiting, held_back, restarts_after_exit
 from kubectl_numaplace.session import Session, some_of
 
 _MAX_LINES = 20
@@ -51,9 +52,15 @@ def _causes(waiting: Sequence[Waiting]) -> str:
 
 def _replacement(session: Session, waiting: Sequence[Waiting]) -> Iterator[str]:
     old = next((one.old for one in waiting if one.fits_instead_of_old), None)
-    if old:
-        yield f"Or give it the old daemon's room (first read docs/upgrade.md#on-a-full-node). On {old.node}:"
-        yield "  " + session.command_line("delete", "pod", "--namespace", old.namespace, old.name)
+    if old is None:
+        return
+    yield f"Or give it the old daemon's room. {old.node} then has no daemon for some seconds:"
+    yield "  " + session.command_line("delete", "pod", "--namespace", old.namespace, old.name)
+    restarts = restarts_after_exit(session.optional(session.cluster.all_nodes) or (), [old.node])
+    if restarts:
+        yield "When the new daemon is Ready, run:"
+        yield advice.restart_commands(session, restarts)
+        yield advice.FURTHER_STREAM
 
 
 def _held_back(session: Session) -> Iterator[str]:
