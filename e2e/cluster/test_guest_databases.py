@@ -1,7 +1,8 @@
 """docs/databases.md on real NUMA nodes, and a reboot without a drain. The judge is the kernel.
 
 Each replica touches some memory when it starts, as a JVM does with its heap, and as much again once it is
-pinned. e2e/guest/README.md lists the differences from a user's node.
+pinned. e2e/guest/README.md lists the differences from a user's node. test_databases_page.py runs ``inspect``,
+``doctor`` and the removal.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import pytest
 import yaml
 from cluster.api import Json
 from cluster.builds import built
-from cluster.guest_cluster import FOR_EMULATION, WORKER, GuestCluster, guest_cluster, wait
+from cluster.guest_cluster import FOR_EMULATION, GuestCluster, guest_cluster, wait
 from cluster.guest_workloads import PODS, cgroup_of, idle_pod
 from cluster.kubelet import STATE
 from cluster.shell import REPOSITORY
@@ -126,12 +127,6 @@ class Databases:
         return " ".join(f"{STATE}/pods/{pod['metadata']['uid']}/{volume}/rows" for pod in self.pods())
 
 
-def doctor(cluster: GuestCluster) -> str:
-    said = cluster.shell(f"kubectl numaplace doctor --request-timeout=5m {WORKER.name} || true").out
-    print(said)
-    return said
-
-
 def test_the_page_and_a_reboot(cluster: GuestCluster) -> None:
     databases, agent = Databases(cluster), cluster.guest.agent
     cluster.plane.api.create("/apis/apps/v1/namespaces/default/statefulsets", stateful_set())
@@ -142,12 +137,10 @@ def test_the_page_and_a_reboot(cluster: GuestCluster) -> None:
     values = merged(merged(example, *install.yaml), FOR_EMULATION)
     (cluster.shell.folder / "values.yaml").write_text(yaml.safe_dump(values))
     install.run()
-    databases.measure("after the installation")
+    databases.homes()
     cluster.page("Restart the databases", PAGE).run()
     databases.wait_until_running()
     first, later = databases.measure("after the page's steps")
-    print(cluster.inspect())
-    after_the_page = doctor(cluster)
 
     uids = [pod["metadata"]["uid"] for pod in databases.pods()]
     agent.shell(f"for file in {databases.data_files()}; do echo kept >$file; done; sync")
@@ -158,5 +151,3 @@ def test_the_page_and_a_reboot(cluster: GuestCluster) -> None:
     assert [pod["metadata"]["uid"] for pod in databases.pods()] == uids
     assert agent.shell(f"cat {databases.data_files()}").split() == ["kept"] * REPLICAS
     assert min(*first, *later, *after_the_reboot) > 0.9
-    assert "no problem found" in after_the_page
-    wait(lambda: f"(late): {REPLICAS}" in doctor(cluster), "doctor to name the replicas")

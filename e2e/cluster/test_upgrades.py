@@ -409,16 +409,23 @@ def test_an_upgrade_beside_a_slowly_stopping_pod_delays_no_other_pod(plain, twin
 )
 @pytest.mark.timeout(600)
 def test_deleting_the_old_daemon_ends_a_rollout_that_waits(plain):
-    """The rollout has the manual's larger surge."""
-    node = plain
+    """The rollout has the manual's larger surge. The new daemon stalls no pod, nor does it after a crash."""
+    node, pods = plain, PlainPods(plain.api, plain.large)
     [larger_surge] = Commands(node.shell, "docs/upgrade.md", "With NRI", {}).yaml
-    with PlainPods(node.api, node.large).terminating() as database:
+    with pods.terminating() as database:
         old = begin_upgrade(node, larger_surge)
         until(lambda: "the rollout waits" in doctor(node), "the rollout to wait", limit_seconds=200)
         node.shell(f"kubectl -n {NAMESPACE} delete pod {old} --wait=false")
         reason = f"would stall the node's containers; pod default/{database} is terminating"
         until(lambda: reason in doctor(node), "the reason", limit_seconds=120, detail=lambda: doctor(node))
-    until(lambda: node.has_only_a_ready_daemon(but=[old]), "the end of the rollout", limit_seconds=150)
+        pods.probe()
+        until(lambda: node.has_only_a_ready_daemon(but=[old]), "the end of the rollout", limit_seconds=150)
+        ((new, status),) = node.daemons().items()
+        node.large.runtime.kill(status["containerID"].removeprefix("containerd://"), signal.SIGKILL)
+        until(lambda: node.daemons()[new]["restartCount"], "the daemon's restart", limit_seconds=120)
+        until(lambda: reason in doctor(node), "the reason", limit_seconds=120, detail=lambda: doctor(node))
+        pods.probe()
+    until(lambda: "is connected" in doctor(node, "--verbose"), "the connection", limit_seconds=150)
     until(lambda: not node.pods(), "the pod's deletion", limit_seconds=150)
 
 
