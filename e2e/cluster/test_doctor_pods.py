@@ -111,7 +111,8 @@ def test_the_example_files_let_pods_be_created_after_the_last_release(cluster, t
 
     cluster.run("kubectl apply -f docs/examples/namespace.yaml")
     cluster.run("kubectl apply -f docs/examples/test-pod.yaml")
-    cluster.wait_until_bound(4)
+    # The rollout adds the second replica of the gate only when the first is Ready.
+    cluster.wait_until_bound(3)
     assert PROBLEM not in cluster.doctor_says("the daemon of node n1 is not running")
 
 

@@ -87,13 +87,15 @@ def test_a_gate_that_waits_for_room_is_explained():
     assert (done.code, "starts by itself" in done.err) == (1, True)
 
 
-def test_a_daemon_that_the_kubelet_refuses_is_named_with_the_pressure():
+@pytest.mark.parametrize("has_returned", [False, True])
+def test_evicted_daemons_are_a_problem_only_while_none_runs(has_returned):
     cause = "Pod was rejected: The node had condition: [DiskPressure]. "
-    refused = changed(
-        daemon("n2", state="pending"), status={"phase": "Failed", "reason": "Evicted", "message": cause}
-    )
-    done = FakeCluster(daemon("n1"), refused).plugin("doctor --all-nodes")
-    assert (done.code, "[DiskPressure]" in done.err, "relieve" in done.err) == (1, True, True)
+    status = {"phase": "Failed", "reason": "Evicted", "message": cause}
+    refused = [changed(daemon("n2", f"np-{number}", state="pending"), status=status) for number in range(3)]
+    returned = [daemon("n2")] if has_returned else []
+    done = FakeCluster(daemon("n1"), *refused, *returned).plugin("doctor --all-nodes")
+    assert (done.code, done.err.count("[DiskPressure]")) == ((0, 0) if has_returned else (1, 1))
+    assert done.err.count("--field-selector status.phase=Failed") == 1
 
 
 @pytest.mark.parametrize(

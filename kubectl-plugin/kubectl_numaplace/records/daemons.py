@@ -53,6 +53,8 @@ class Daemon:
     """False in a crash loop, in which the phase is still Running."""
     has_restarted: bool
     obstacles: tuple[str, ...]
+    eviction: str
+    """Why the kubelet has evicted or refused the pod under pressure; empty if it has not."""
     preempts: bool
     """Whether its priority class lets the scheduler evict ordinary pods for it."""
     lacking: tuple[str, ...]
@@ -133,7 +135,8 @@ def read_daemon(pod: Json, container_name: str) -> Daemon:
         container_is_ready=bool(status.get("ready")),
         container_runs="running" in mapping(status, "state"),
         has_restarted=bool(status.get("restartCount") or status.get("lastState")),
-        obstacles=(*obstacles_of(pod), *_eviction_of(pod)),
+        obstacles=tuple(obstacles_of(pod)),
+        eviction=_eviction_of(pod),
         preempts=field(pod, "spec.priority", 0) > 0 and field(pod, "spec.preemptionPolicy", "") != "Never",
         lacking=lacking_in(condition(pod, "PodScheduled").get("message", "")),
         addresses=tuple(one["ip"] for one in each(pod, "status.podIPs")) or (field(pod, "status.podIP", ""),),
@@ -173,11 +176,9 @@ def lacking_in(message: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(map("".join, _LACKING.findall(message))))
 
 
-def _eviction_of(pod: Json) -> Iterator[str]:
-    # A DaemonSet keeps its failed pod only until the next attempt, so the cause is a recent one.
-    if field(pod, "status.reason", "") == "Evicted":
-        subject, cause = f"pod {namespace_of(pod)}/{name_of(pod)}", field(pod, "status.message", "").strip()
-        yield f"{subject} was evicted or refused by the kubelet: {cause}"
+def _eviction_of(pod: Json) -> str:
+    is_evicted = field(pod, "status.reason", "") == "Evicted"
+    return (field(pod, "status.message", "").strip() or "Evicted") if is_evicted else ""
 
 
 def creation_failures_of(deployment: Json) -> Iterator[str]:
