@@ -47,8 +47,8 @@ PAUSE_SECONDS = 0.2
 """Between bursts, for the daemon's own rate limit for PodResources: latency is measured, not waiting."""
 ROUNDS = 3
 START_SECONDS = 60.0
-MAX_RATIOS = {1: (9.0, 3.0), 50: (9.0, 3.0)}
-"""Of a first turn and of Allocate, by the number of different requests."""
+DIFFERENT_REQUESTS = (1, 50)
+MAX_RATIOS = {"A burst's first turn": 7.0, "Allocate in a turn": 1.2}
 
 GIB = 1 << 30
 
@@ -71,10 +71,9 @@ class _Samples:
 def measure_steering(folder: Path, *, calls: int) -> list[Row]:
     """Return p50 and p99 of first turns and of Allocate, in milliseconds, with one request and with many."""
     rows: list[Row] = []
-    for requests, max_ratios in MAX_RATIOS.items():
+    for requests in DIFFERENT_REQUESTS:
         measured = asyncio.run(_measured(folder / str(requests), _requests(requests), calls=calls))
         kinds = f"{NODES} nodes, {RESOURCES} resources, {requests} request{'s' if requests > 1 else ''}"
-        names = ("A burst's first turn", "Allocate in a turn")
         rows += [
             Row(
                 f"{name}, {kinds}, beside a bare List and Allocate: p{percent}",
@@ -82,7 +81,7 @@ def measure_steering(folder: Path, *, calls: int) -> list[Row]:
                 *middle_round(samples.ours, samples.bare, percent, rounds=ROUNDS),
                 max_ratio=max_ratio if percent == 50 else None,
             )
-            for name, samples, max_ratio in zip(names, measured, max_ratios, strict=True)
+            for (name, max_ratio), samples in zip(MAX_RATIOS.items(), measured, strict=True)
             for percent in (50, 99)
         ]
     return rows
