@@ -20,7 +20,7 @@ PAGE = Path(__file__).resolve().with_name("output.md")
 REQUEST = {NET: 1, VFIO: 1, "cpu": 1, "memory": "64Mi"}
 FIREWALL, ROUTER = Pod.of("firewall", REQUEST), Pod.of("router", REQUEST)
 # What is worth a look; the page of all metrics is docs/metrics.md.
-METRICS = re.compile(r"numaplace_(allocat|score|largest|numa_|devices|steering_(with|breaker_open))")
+METRICS = re.compile(r"numaplace_(allocat|score|largest|numa_|devices|steering_breaker_open)")
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +29,8 @@ def shown(site: Site) -> Iterator[Site]:
     site.under(aligned("single-numa-node"))
     # Its counters begin anew.
     site.daemon.kill()
-    site.serve("least-allocated", more=TURNS)
+    # With the default, doctor does not object that a real gate could not be recognized.
+    site.serve("least-allocated", more={**TURNS, "cluster": {"enabled": "auto"}})
     run_in_turns(site, [FIREWALL, ROUTER])
     yield site
     site.node.clear()
