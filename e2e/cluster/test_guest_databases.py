@@ -46,6 +46,7 @@ def stateful_set() -> Json:
     spec, directories = idle_pod("db", memory="128Mi")["spec"], ("usr", "lib", "lib64")
     program = (REPOSITORY / "e2e/guest/touch_memory.py").read_text()
     spec["terminationGracePeriodSeconds"] = 1
+    spec["hostNetwork"] = True  # Six emulated calls of Multus at once miss its limit of half a second.
     spec["volumes"] = [{"name": "data", "emptyDir": {}}]
     spec["volumes"] += [{"name": one, "hostPath": {"path": f"/{one}"}} for one in directories]
     spec["containers"][0] |= {
