@@ -22,6 +22,7 @@ PODS = "/api/v1/namespaces/numaplace/pods"
 INSTALL = "helm install numaplace charts/numaplace -n numaplace --values docs/examples/values.yaml"
 CRITICAL = ["system-node-critical", "system-cluster-critical"]
 GPU_TAINTS = {"nvidia.com/gpu": "present", "sku": "gpu"}
+READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 PROBLEM = "pods of numaplace are not running"
 
 
@@ -111,8 +112,16 @@ def test_the_example_files_let_pods_be_created_after_the_last_release(cluster, t
 
     cluster.run("kubectl apply -f docs/examples/namespace.yaml")
     cluster.run("kubectl apply -f docs/examples/test-pod.yaml")
-    # The rollout adds the second replica of the gate only when the first is Ready.
-    cluster.wait_until_bound(3)
+
+    def has_rolled_out():
+        """The gate's old ReplicaSet reports its failure until the new pods are Ready."""
+        for pod in cluster.api.items(f"{PODS}?labelSelector=app.kubernetes.io/name%3Dnumaplace-gate"):
+            cluster.api.patch(f"{PODS}/{pod['metadata']['name']}/status", {"status": READY})
+        status = cluster.api.get("/apis/apps/v1/namespaces/numaplace/deployments/numaplace-gate")["status"]
+        return status.get("readyReplicas") == 2 and "ReplicaFailure" not in str(status)
+
+    until(has_rolled_out, "the gate's new pods", limit_seconds=120, every_seconds=1)
+    cluster.wait_until_bound(4)
     assert PROBLEM not in cluster.doctor_says("the daemon of node n1 is not running")
 
 
@@ -148,7 +157,6 @@ def test_pods_that_cannot_be_scheduled_or_started(cluster):
 
 def run_pods(cluster, nodes):
     """Act once as the kubelets of these nodes; return the generations of their ready daemons."""
-    ready = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
     generations = []
     for pod in cluster.api.items(PODS):
         metadata = pod["metadata"]
@@ -157,7 +165,7 @@ def run_pods(cluster, nodes):
         if "deletionTimestamp" in metadata:
             cluster.api.delete(f"{PODS}/{metadata['name']}", grace_seconds=0)
         elif pod["status"]["phase"] == "Pending":
-            cluster.api.patch(f"{PODS}/{metadata['name']}/status", {"status": ready})
+            cluster.api.patch(f"{PODS}/{metadata['name']}/status", {"status": READY})
         elif generation := metadata["labels"].get("pod-template-generation"):
             generations.append(int(generation))
     return generations
