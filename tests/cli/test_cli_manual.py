@@ -59,4 +59,4 @@ def test_warnings_of_config_check_name_installed_files(installed, tmp_path, caps
         "resources: [{name: example.com/vf, sriov: {drivers: [iavf]}}]}"
     )
     assert main(["config", "check", str(file)]) == 0
-    assert f"see '{installed}/docs/older-clusters.md'" in capsys.readouterr().err
+    assert f"'{installed}/docs/nri.md'" in capsys.readouterr().err

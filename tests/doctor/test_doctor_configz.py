@@ -29,7 +29,7 @@ def api(running: Patient) -> Iterator[FakeApiServer]:
 
 async def test_no_file_is_needed(running: Patient, api: FakeApiServer) -> None:
     running.kubelet_file().unlink()
-    report = await running.examine(strategy="least-allocated")
+    report = await running.examine(strategy="least-allocated", gate={"serviceAccount": "numa/gate"})
     report.one(CHECK, Level.OK, "topology-manager-aligns", "best-effort", f"configz of node {NODE}")
     report.one("steering", Level.OK, "steering-possible", "best-effort")
     assert not report.of(CHECK, Level.WARNING)

@@ -83,8 +83,6 @@ doctor's tests:
     [cluster objects-dropped]
   tests/daemon/remedies/test_limit_remedies.py::test_deleting_a_dropped_resource_slice:
     [cluster objects-dropped]
-  tests/daemon/remedies/test_limit_remedies.py::test_fewer_requests_need_fewer_predictions:
-    [steering too-many]
   e2e/test_busy_node.py::test_a_starved_daemon_places_pods_as_on_an_idle_node:
     [daemon cpu-starved]
   e2e/cluster/test_fit_labels.py::test_a_pod_runs_on_the_node_that_can_align_it:

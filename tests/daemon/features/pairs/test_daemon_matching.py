@@ -216,7 +216,7 @@ async def test_the_metric_and_the_commands_count_the_same_gpus(root, closeness):
     async with server(root, ["(GGNN) (GN)", "(GGNN) (GN)"]) as site:
         kubelet = {**site.document()["kubelet"], "configFile": str(site.kubelet_file())}
         async with site.serving(kubelet=kubelet, **settings) as served:
-            for name, size in (("a", 3), ("b", 2), ("c", 1)):
+            for name, size in (("a", 3), ("b", 1), ("c", 1), ("d", 1)):
                 await site.admit(name, {GPU: size, VF: size}, resource_order=(GPU, VF))
             await served.listed(2)
             metrics = await served.scrape()
