@@ -14,7 +14,7 @@ COMMON = {
     "strategy": "most-allocated",
     "followCPUs": True,
     "weights": {"cpu": 3, "memory": 2},
-    "steering": {"headroom": {"cpu": 2, "memory": "1Gi"}, "requests": [{"nvidia.com/gpu": 1}]},
+    "steering": {"headroom": {"cpu": 2, "memory": "1Gi"}, "kubeletVersions": ["1.38"]},
     "relay": {"accept": ["amd.com/*"]},
     "resources": [{"name": "nvidia.com/gpu", "gpu": {"vendor": "nvidia"}}],
 }
@@ -22,7 +22,11 @@ OVERRIDES = {
     "nothing": {},
     "mappings": {"weights": {"cpu": 5}, "steering": {"headroom": {"cpu": 4}}, "http": {"address": ":9500"}},
     "lists": {"resources": [{"name": "intel.com/vf", "sriov": {}}], "relay": {"accept": ["intel.com/*"]}},
-    "empty": {"strategy": "", "followCPUs": False, "steering": {"headroom": {"cpu": 0}, "requests": []}},
+    "empty": {
+        "strategy": "",
+        "followCPUs": False,
+        "steering": {"headroom": {"cpu": 0}, "kubeletVersions": []},
+    },
     "empty-mappings": {"weights": {}, "steering": {}},
     "nulls": {"strategy": None, "steering": {"headroom": None}, "gate": {"marker": None}},
     "text-for-mapping": {"weights": "cpu=7"},
