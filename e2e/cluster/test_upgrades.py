@@ -23,7 +23,6 @@ from cluster.exporter import OBJECTS
 from cluster.helm import Helm
 from cluster.kubelet import POD_RESOURCES, kubelet
 from cluster.large_node import ALL, TOPOLOGY, large_node
-from cluster.manual import Commands
 from cluster.runtime import DEBIANS_VERSION
 from cluster.shell import Bash
 from cluster.testsite import DAEMON_PODS, NAMESPACE, RELEASE, merged
@@ -409,11 +408,10 @@ def test_an_upgrade_beside_a_slowly_stopping_pod_delays_no_other_pod(plain, twin
 )
 @pytest.mark.timeout(600)
 def test_deleting_the_old_daemon_ends_a_rollout_that_waits(plain):
-    """The rollout has the manual's larger surge. The new daemon stalls no pod, nor does it after a crash."""
+    """The new daemon stalls no pod, nor does it after a crash."""
     node, pods = plain, PlainPods(plain.api, plain.large)
-    [larger_surge] = Commands(node.shell, "docs/upgrade.md", "With NRI", {}).yaml
     with pods.terminating() as database:
-        old = begin_upgrade(node, larger_surge)
+        old = begin_upgrade(node, {})
         until(lambda: "the rollout waits" in doctor(node), "the rollout to wait", limit_seconds=200)
         node.shell(f"kubectl -n {NAMESPACE} delete pod {old} --wait=false")
         reason = f"would stall the node's containers; pod default/{database} is terminating"
