@@ -143,7 +143,7 @@ class GuestNode:
 
     def start(self, options: KubeletOptions) -> None:
         """Start a kubelet, after removing the checkpoints of the previous one's managers."""
-        self.guest.agent.shell(f"rm -f {STATE}/*_manager_state")
+        self.guest.agent.shell(f"rm -f {STATE}/*_manager_state {STATE}/device-plugins/*_checkpoint")
         self.resume(options)
 
     def resume(self, options: KubeletOptions) -> None:
