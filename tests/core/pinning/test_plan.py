@@ -9,10 +9,10 @@ import pytest
 from allocation_node import GI, GPU, allocator, container, gpus, pod
 from numaplace.core.managers.cpu.bits import cpu_list, cpus_of
 from numaplace.core.model.names import Strategy
+from numaplace.core.pinning.allocator import bindable_memory
 from numaplace.core.pinning.ledger import EMPTY, shared_bits
 from numaplace.core.pinning.pinning import Pinning, pinning_of
 from numaplace.core.pinning.plan import plan
-from numaplace.core.state.unpinned_memory import bindable_memory
 from numaplace.core.topology_manager.options import PLACEMENT_POLICIES, PolicyName
 
 

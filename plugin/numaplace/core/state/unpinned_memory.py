@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import exclusive_cpus
-from numaplace.core.managers.memory.machine import MachineMemory, machine_memory
+from numaplace.core.managers.memory.machine import machine_memory
 from numaplace.core.managers.memory.requests import container_requests
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import MEMORY, Amounts, PodKey, ResourceName
@@ -29,28 +29,19 @@ from numaplace.core.model.quantity import binary_text
 from numaplace.core.model.text import listed
 from numaplace.core.model.topology import NumaTopology
 
-MEMORY_KEPT = 0.05
-"""The share of each NUMA node's memory that is not given to containers: the kernel needs some."""
-
 MemoryLeft = Mapping[int, Amounts]
 """The bytes that each NUMA node has left, by type. An excess of requests is negative."""
 
 
-def bindable_memory(sizes: Mapping[int, Amounts]) -> MachineMemory:
-    """Return the memory that containers can be bound to. ``sizes`` has each NUMA node's bytes by type."""
-    kept = {}
-    for node, amounts in sizes.items():
-        total = amounts.get(MEMORY, 0)
-        in_hugepages = sum(size for type_, size in amounts.items() if type_ != MEMORY)
-        # As in the kubelet, reserving more than is left would wrap around to nearly unlimited memory.
-        kept[node] = {MEMORY: min(int(total * MEMORY_KEPT), total - in_hugepages)}
-    return machine_memory(sizes, kept)
+def all_left(sizes: Mapping[int, Amounts]) -> MemoryLeft:
+    """Return what empty NUMA nodes have left. In the physical ``sizes``, ``memory`` includes the hugepages.
 
-
-def all_left(machine: MachineMemory) -> MemoryLeft:
+    Nothing is kept back for the kernel. Pods are often sized to their share of a node, and a reserve would
+    send the last pod that fits a NUMA node to an empty one, which a large pod needs.
+    """
     return {
         node: {type_: table.allocatable for type_, table in memory.tables.items()}
-        for node, memory in machine.nodes.items()
+        for node, memory in machine_memory(sizes, {}).nodes.items()
     }
 
 
@@ -143,7 +134,7 @@ def overcommits(
     topology: NumaTopology, sizes: Mapping[int, Amounts], holdings: Iterable[Holding]
 ) -> Iterator[Overcommit]:
     """Yield each excess over the physical ``sizes``, in which ``memory`` includes the hugepages."""
-    held, physical = tuple(holdings), all_left(machine_memory(sizes, {}))
+    held, physical = tuple(holdings), all_left(sizes)
     if not any(amounts[MEMORY] for amounts in physical.values()):
         return
     for node, left in sorted(left_after(physical, held, topology).items()):

@@ -14,8 +14,7 @@ from numaplace.core.managers.memory.reserved import reserved_memory
 from numaplace.core.managers.node_fit import NodeFit
 from numaplace.core.model.names import MEMORY, ResourceName, Strategy
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.pinning.allocator import NO_MEMORY, Allocator, allocator_for
-from numaplace.core.state.unpinned_memory import bindable_memory
+from numaplace.core.pinning.allocator import NO_MEMORY, Allocator, allocator_for, bindable_memory
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import policy_for
 from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario, ScenarioKubelet
