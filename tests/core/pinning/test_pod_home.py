@@ -58,15 +58,16 @@ def test_only_the_init_containers_before_the_first_created_container_have_finish
     ("cpus", "settings", "expected"),
     [
         pytest.param((6, 6), {}, [0b01, 0b10], id="each container has a NUMA node"),
-        pytest.param((6, 6, 0.5), {}, [0b01, 0b10, 0b11], id="a container in the shared pool"),
-        pytest.param((6, 6), {"closeness": CLOSENESS_OFF}, [0b11, 0b11], id="CPUs ignore devices"),
+        pytest.param((5, 4, 4), {}, [0b01, 0b11, 0b10], id="one each would take a third NUMA node"),
+        pytest.param((5, 4, 4, 0.5), {}, [0b01, 0b11, 0b10, 0b11], id="a container in the shared pool"),
+        pytest.param((5, 4, 4), {"closeness": CLOSENESS_OFF}, [0b11] * 3, id="CPUs ignore devices"),
         pytest.param((2, 2), {}, [0b01, 0b01], id="a small pod"),
     ],
 )
 def test_the_devices_of_a_large_pod_are_beside_their_containers_cpus(cpus, settings, expected):
-    node = allocator(scope=Scope.POD, **settings)
+    node = allocator(4, scope=Scope.POD, **settings)
     spec = pod("a", *(container(f"c{number}", cpu=cpu, gpu=1) for number, cpu in enumerate(cpus)))
-    planned = plan(node, EMPTY, spec, devices=gpus())
+    planned = plan(node, EMPTY, spec, devices=gpus(nodes=4))
     assert [mask_for_devices(node, planned, one.name) for one in spec.containers] == expected
 
 
