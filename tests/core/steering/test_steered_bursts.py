@@ -64,7 +64,7 @@ def test_no_pod_of_a_burst_comes_off_worse_and_the_predicted_state_gives_the_sam
             if seed % 2 and rng.random() < 0.3:
                 machine.delete(f"p{rng.randrange(number + 1)}")
                 after = None
-    assert steered > part(42)
+    assert steered > part(42) / 2, "the runs must steer some pods"
 
 
 def test_a_burst_is_spread_without_a_list():

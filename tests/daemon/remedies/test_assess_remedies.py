@@ -20,7 +20,10 @@ NODES = {
     "claimed GPUs, aligning policy": (NO_PLUGIN | ALIGNING | {"draDrivers": ["gpu.nvidia.com"]}, PACK),
     "claimed GPUs and CPUs": (NO_PLUGIN | {"draDrivers": ["gpu.nvidia.com", "dra.cpu"]}, PACK),
     "claimed CPUs": ({"draDrivers": ["dra.cpu"]}, PACK),
-    "no devices": (NO_PLUGIN, {"goal": "spread", "config": {"nri": {"mode": "exclusive"}}}),
+    "a database without devices": (
+        NO_PLUGIN | {"pods": {"db": {"cpu": 2}}},
+        {"goal": "spread", "config": {"nri": {"mode": "exclusive"}}},
+    ),
 }
 
 
