@@ -175,8 +175,9 @@ class GuestCluster:
 
 
 @contextlib.contextmanager
-def guest_cluster(scratch: Path, logs: GuestLogs) -> Iterator[GuestCluster]:
-    """Run the cluster until the block ends."""
+def guest_cluster(*, keep_logs: Callable[[], bool]) -> Iterator[GuestCluster]:
+    """Run the cluster until the block ends. Then keep its logs and the daemons', if ``keep_logs`` says so."""
+    logs, scratch = GuestLogs(built("logs")), built("scratch")
     disk = scratch / "disk"
     with contextlib.ExitStack() as stack:
         plane = stack.enter_context(webhook_control_plane(scratch, (WORKER.name, NATIVE.name)))
@@ -196,6 +197,10 @@ def guest_cluster(scratch: Path, logs: GuestLogs) -> Iterator[GuestCluster]:
         cluster = GuestCluster(plane, guest, shell)
         cluster.start_node()
         yield cluster
+        if keep_logs():
+            daemons = f"/var/log/pods/{NAMESPACE}_*/*/*.log"
+            guest.agent.attempt("sh", "-c", f"cat {daemons} >{log_path('numaplace')}")
+            logs.keep("guest")
 
 
 def _start_native_node(

@@ -12,7 +12,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
-from cluster.builds import built
 from cluster.guest_cluster import FOR_EMULATION, NUMA_NODE, VFS, WORKER, GuestCluster, guest_cluster, wait
 from cluster.guest_workloads import PODS, Workloads, idle_pod, limits_of
 from cluster.kep_rule import LEAST, LOWEST_ID, MOST
@@ -20,7 +19,6 @@ from cluster.multus_setup import ATTACHMENTS, network_status
 from cluster.shell import REPOSITORY
 from cluster.testsite import NAMESPACE, merged
 from docs.stories_page import KUBELET, STORIES
-from guest.keeper import GuestLogs, log_path
 from guest.testpmd import MARKER, VF, example, example_pod
 
 pytestmark = pytest.mark.timeout(1500)
@@ -32,13 +30,8 @@ NODE = f"/api/v1/nodes/{WORKER.name}"
 
 @pytest.fixture(scope="module")
 def cluster(request: pytest.FixtureRequest) -> Iterator[GuestCluster]:
-    logs = GuestLogs(built("logs"))
-    with guest_cluster(built("scratch"), logs) as running:
+    with guest_cluster(keep_logs=lambda: request.session.testsfailed > 0) as running:
         yield running
-        if request.session.testsfailed:
-            daemons = f"/var/log/pods/{NAMESPACE}_*/*/*.log"
-            running.guest.agent.attempt("sh", "-c", f"cat {daemons} >{log_path('numaplace')}")
-            logs.keep("guest")
 
 
 @pytest.fixture(scope="module")

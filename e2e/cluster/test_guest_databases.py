@@ -14,13 +14,11 @@ from collections.abc import Iterator
 import pytest
 import yaml
 from cluster.api import Json
-from cluster.builds import built
 from cluster.guest_cluster import FOR_EMULATION, GuestCluster, guest_cluster, wait
 from cluster.guest_workloads import PODS, cgroup_of, idle_pod
 from cluster.kubelet import STATE
 from cluster.shell import REPOSITORY
-from cluster.testsite import NAMESPACE, merged
-from guest.keeper import GuestLogs, log_path
+from cluster.testsite import merged
 from numaplace.adapters.host.host import parse_cpulist
 
 pytestmark = pytest.mark.timeout(3000)
@@ -33,13 +31,8 @@ FIRST_MIB, LATER_MIB = 24, 25
 
 @pytest.fixture(scope="module")
 def cluster(request: pytest.FixtureRequest) -> Iterator[GuestCluster]:
-    logs = GuestLogs(built("logs"))
-    with guest_cluster(built("scratch"), logs) as running:
+    with guest_cluster(keep_logs=lambda: request.session.testsfailed > 0) as running:
         yield running
-        if request.session.testsfailed:
-            daemons = f"/var/log/pods/{NAMESPACE}_*/*/*.log"
-            running.guest.agent.attempt("sh", "-c", f"cat {daemons} >{log_path('numaplace')}")
-            logs.keep("guest")
 
 
 def stateful_set() -> Json:
