@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
 import pytest
 from cluster_site import env_of, known
 from daemon_site import GPU, VF, http_anywhere, until
@@ -85,9 +87,14 @@ async def test_devices_that_init_containers_keep_are_not_free_after_a_daemon_res
             assert home(site, await in_turn(site, served, "next", {GPU: 1})) == {1}
 
 
-async def test_devices_that_init_containers_keep_are_not_free_when_their_grant_is_forgotten(root):
+@pytest.mark.parametrize("is_ever_at_rest", [True, False])
+async def test_devices_that_init_containers_keep_are_not_free_when_their_grant_is_forgotten(
+    root, is_ever_at_rest
+):
     site = gpu_site(root)
     async with gated(site) as served:
+        if not is_ever_at_rest:
+            served.steerer.review = AsyncMock()
         # Without a List it is not known whose the grant is.
         await kept_by_an_init_container(site, faults=Faults(errors={"List": "UNAVAILABLE"}))
         served.clock.skip(GRANT_GRACE_SECONDS)

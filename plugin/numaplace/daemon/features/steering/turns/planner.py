@@ -63,6 +63,10 @@ class Planner:
         """Return why no pod is steered now."""
         return self._suspension.why() if self._context.settings.on else Refusal(Reason.OFF)
 
+    async def read_checkpoint_if_old(self) -> None:
+        if self._suspension.may_steer:
+            await self._suspension.read_if_old()
+
     def listed_state(self) -> ManagersState | StateUnknown:
         """Return the state of the kubelet's resource managers according to the latest PodResources List."""
         context = self._context

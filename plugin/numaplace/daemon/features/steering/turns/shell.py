@@ -176,6 +176,7 @@ class Shell:
 
     async def _read(self) -> m.StateRead | m.StateUnavailable:
         context, planner = self._context, self._planner
+        await planner.read_checkpoint_if_old()
         try:
             if any(one.since > self.queue.listed_at for one in self.queue.waiting):
                 await context.lists.live(timeout_seconds=context.times.list_seconds)
