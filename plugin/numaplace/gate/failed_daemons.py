@@ -46,5 +46,5 @@ class FailedDaemons:
 
 
 def _daemon_set(pod_name: str) -> str:
-    """A binding names only its pod. The API server has appended five characters to the DaemonSet's name."""
+    """Drop the five random characters from the name, which is all that a binding says of its pod."""
     return pod_name[:-5]
