@@ -308,6 +308,22 @@ async def test_least_allocated_beside_cpus_that_nobody_aligns(
     assert [advice in one.advice for one in found] == [True] * bool(advice)
 
 
+@pytest.mark.parametrize(
+    ("policy", "changes", "named"),
+    [
+        ("None", {"weights": "cpu=2,memory=5,hugepages-1Gi=3"}, ["hugepages-1Gi=3", "memory=5"]),
+        ("None", {"weights": "cpu=2,memory=0"}, []),
+        ("Static", {"weights": "memory=5"}, []),
+        ("None", {"weights": "memory=5", "nri": {"mode": "exclusive", "memory": "prefer"}}, []),
+        ("None", {"weights": "memory=5", "nri": {"mode": "follow", "memory": True}}, ["memory=5"]),
+    ],
+)
+async def test_a_weight_for_memory_that_has_no_score(running, policy, changes, named):
+    running.kubelet_file(memoryManagerPolicy=policy)
+    found = (await running.examine(**changes)).with_code("kubelet-config", "weight-without-effect")
+    assert sorted(weight for one in found for weight in one.summary.partition(": ")[2].split(", ")) == named
+
+
 async def test_under_an_aligning_policy_cpus_are_where_the_devices_are(running: Patient) -> None:
     running.kubelet_file(
         cpuManagerPolicy="static", reservedSystemCPUs="0", topologyManagerPolicy="restricted"

@@ -18,6 +18,7 @@ from numaplace.doctor.checks.cpus import cpus_beside_devices
 from numaplace.doctor.checks.kubelet_state import state_files
 from numaplace.doctor.checks.kubelet_strategy import kubelet_strategy
 from numaplace.doctor.checks.pinned_memory import pinned_memory
+from numaplace.doctor.checks.weights import unpinned_memory_weights
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding
 from numaplace.doctor.hint_sources import hint_sources
@@ -70,6 +71,8 @@ def kubelet_config(facts: Facts) -> Iterator[Finding]:
     accepted = facts.kubelet_socket.listening and not facts.kubelet.changed and not contradictions
     yield from state_files(facts, machine, accepted=accepted)
     yield from kubelet_strategy(facts, settings)
+    if settings.memory_policy != _STATIC_MEMORY:
+        yield from unpinned_memory_weights(facts.config)
     if len(facts.topology.nodes_with_cpus) > 1:
         yield from cpus_beside_devices(facts.config, settings, node=hint_sources(facts))
 
