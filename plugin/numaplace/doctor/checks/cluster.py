@@ -46,7 +46,7 @@ def cluster(facts: Facts) -> Iterator[Finding]:
                 "some objects of the API server exceed the daemon's limits, so decisions do not count them",
                 ", ".join(f"{sample.labels.get('kind')}: {sample.value:.0f}" for sample in dropped),
                 f"delete {surplus}. If the warning stays, restart the daemon, so that it reads the dropped "
-                "objects again; see docs/security.md#objects-of-the-api-server",
+                "objects again; see docs/internals/mechanisms.md#objects-of-the-api-server",
             )
         if facts.config.cluster.fit_labels:
             yield from fit_labels(seen.fit_labels)
