@@ -63,7 +63,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: numaplace
-          image: registry.example.com/numaplace:0.14.0
+          image: registry.example.com/numaplace:0.15.0
           args: [run, --config, /etc/numaplace/config.yaml]
           ports:
             - {name: http, containerPort: 9477}
