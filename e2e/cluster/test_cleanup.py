@@ -94,9 +94,8 @@ def test_policies_of_others_are_kept(cluster):
 
 def test_a_daemon_outside_the_selector_keeps_its_plugin(cluster):
     pods = "/api/v1/namespaces/default/pods"
-    rendered = cluster.render(RELAYS | {"nameOverride": "other"})
-    cluster.api.create("/apis/scheduling.k8s.io/v1/priorityclasses", rendered["PriorityClass"])
-    daemon = rendered["DaemonSet"]["spec"]["template"]["spec"]
+    values = RELAYS | {"nameOverride": "other", "priorityClassName": ""}
+    daemon = cluster.render(values)["DaemonSet"]["spec"]["template"]["spec"]
     mount = {"name": "sockets", "mountPath": "/var/lib/kubelet/device-plugins"}
     plugin = {
         "containers": [{"name": "main", "image": "x", "volumeMounts": [mount]}],
