@@ -55,9 +55,9 @@ INJECTED = Pod("injected", (box("main", 1, {VF: 1}), box("worker", 4, {NVIDIA: 1
 
 
 def allocatable() -> list[dict[str, float]]:
-    """Return each NUMA node's amounts without the reserved CPUs and the 5 % of docs/nri.md, in MiB."""
+    """Return each NUMA node's amounts without the reserved CPUs, in MiB."""
     reserved = Counter(int(cpu) // CPUS_EACH for cpu in RECIPE["config"]["nri"]["reservedCPUs"].split(","))
-    same = {"memory": 1024 * (0.95 * MEMORY_GIB - HUGEPAGES_GIB), PAGES: 1024 * HUGEPAGES_GIB}
+    same = {"memory": 1024 * (MEMORY_GIB - HUGEPAGES_GIB), PAGES: 1024 * HUGEPAGES_GIB}
     same |= {VF: 2 * VFS_PER_PORT, NVIDIA: NVIDIA_PER_NODE}
     return [{"cpu": CPUS_EACH - reserved[numa], **same} for numa in TOPOLOGY.node_ids]
 

@@ -21,9 +21,9 @@ GPU, VF, PAGES = "example.com/gpu", "intel.com/sriov_vf", "hugepages-1Gi"
 
 
 class Machine:
-    """2 to 8 unequal NUMA nodes. ``free`` has CPUs, devices and GiB; a twentieth of the memory is kept."""
+    """2 to 8 unequal NUMA nodes. ``free`` has CPUs, devices and GiB; binding keeps a twentieth back."""
 
-    def __init__(self, rng):
+    def __init__(self, rng, *, binds):
         self.nodes = range(rng.randint(2, 8))
         sockets = rng.choice([count for count in (1, 2, 2, 4) if count <= len(self.nodes)])
         self.socket = [node * sockets // len(self.nodes) for node in self.nodes]
@@ -34,7 +34,7 @@ class Machine:
             gib, pages = rng.choice((20, 40, 40, 60)), rng.choice((0, 4, 8))
             self.cpus.append(range(first, first + count))
             self.gib.append(gib)
-            free = {"cpu": count - (node == 0), "memory": gib * 19 // 20 - pages, PAGES: pages}
+            free = {"cpu": count - (node == 0), "memory": gib - binds * gib // 20 - pages, PAGES: pages}
             self.free.append(Counter(free | {self.device: rng.choice((0, 1, 2, 4))}))
         self.free[-1].update({self.device: 1})
         self.empty = [free | Counter(cpu=len(cpus)) for free, cpus in zip(self.free, self.cpus, strict=True)]
@@ -147,7 +147,7 @@ def test_a_pod_gets_its_devices_together_or_else_the_fewest_numa_nodes(seeds, me
     seen = Counter()
     for seed in seeds:
         rng = Random(seed)
-        machine = Machine(rng)
+        machine = Machine(rng, binds=memory is True)
         pods = {f"p{number}": machine.request(rng) for number in range(12)}
         nri = {"mode": "exclusive", "reservedCPUs": "0", "memory": memory}
         placement = {"goal": rng.choice(("pack", "spread")), "scope": rng.choice(("pod", "container"))}

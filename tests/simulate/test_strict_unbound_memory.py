@@ -104,3 +104,9 @@ def test_the_first_rejected_pod_is_rejected_without_counted_memory_too(seed):
         for n, step in enumerate(steps[:rejected])
     ]
     assert not played([pods[rejected]], memory=False, running=running, **settings)[-1]["admitted"]
+
+
+@pytest.mark.parametrize(("memory", "expected"), [("prefer", [[0], [0], [1]]), (True, [[0], [1], [0, 1]])])
+def test_only_bound_memory_leaves_a_reserve_beside_pods_that_fill_a_numa_node(memory, expected):
+    pods = [[box(4, 32, vfs=2)], [box(4, 32, vfs=2)], [box(8, 56, vfs=4)]]
+    assert list(map(homes, played(pods, memory=memory, goal="pack"))) == expected

@@ -43,7 +43,7 @@ def homes(step):
 @pytest.mark.parametrize("goal", ["pack", "spread"])
 @pytest.mark.parametrize(
     "pod",
-    [[box(16), box(24, gpus=4)], [box(20), box(20)], [box(8, 160), box(8, 160)], [box(2, 16), box(16, 240)]],
+    [[box(16), box(24, gpus=4)], [box(20), box(20)], [box(8, 160), box(8, 160)], [box(2, 16), box(16, 248)]],
     ids=["beside GPUs", "CPUs", "memory", "a sidecar's memory"],
 )
 def test_containers_that_fit_only_one_by_one_get_a_numa_node_each(goal, pod):

@@ -9,10 +9,11 @@ import pytest
 from allocation_node import GI, GPU, allocator, container, gpus, pod
 from numaplace.core.managers.cpu.bits import cpu_list, cpus_of
 from numaplace.core.model.names import Strategy
-from numaplace.core.pinning.allocator import bindable_memory
+from numaplace.core.pinning.allocator import assignable_memory
 from numaplace.core.pinning.ledger import EMPTY, shared_bits
 from numaplace.core.pinning.pinning import Pinning, pinning_of
 from numaplace.core.pinning.plan import plan
+from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.topology_manager.options import PLACEMENT_POLICIES, PolicyName
 
 
@@ -63,7 +64,8 @@ def test_a_strict_policy_refuses_and_still_has_a_plan():
 
 
 def test_a_numa_node_that_is_full_of_hugepages_has_no_ordinary_memory_to_bind():
-    [node] = bindable_memory({0: {"memory": 64 * GI, "hugepages-1Gi": 62 * GI}}).nodes.values()
+    sizes = {0: {"memory": 64 * GI, "hugepages-1Gi": 62 * GI}}
+    [node] = assignable_memory(sizes, PlacementSettings(pin_memory=True)).nodes.values()
     assert {type_: table.free for type_, table in node.tables.items()} == {
         "memory": 0,
         "hugepages-1Gi": 62 * GI,

@@ -14,7 +14,7 @@ from numaplace.core.managers.memory.reserved import reserved_memory
 from numaplace.core.managers.node_fit import NodeFit
 from numaplace.core.model.names import MEMORY, ResourceName, Strategy
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.pinning.allocator import NO_MEMORY, Allocator, allocator_for, bindable_memory
+from numaplace.core.pinning.allocator import Allocator, allocator_for, assignable_memory
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 from numaplace.core.topology_manager.policy import policy_for
 from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario, ScenarioKubelet
@@ -90,7 +90,7 @@ def _pinning(scenario: Scenario, topology: NumaTopology) -> Managers:
         allocator = allocator_for(
             topology,
             cpu_topology(machine),
-            memory=bindable_memory(sizes) if placement.pin_memory else NO_MEMORY,
+            memory=assignable_memory(sizes, placement),
             settings=replace(placement, reserved_cpus=placement.reserved_cpus or settings.reservation.cpus),
             reserved_millicores=settings.reservation.millicores,
         )

@@ -492,15 +492,16 @@ async def bindings(node, served):
 @pytest.mark.parametrize("memory", [True, "prefer"])
 @pytest.mark.parametrize("cpus", [2, 1.5])
 async def test_a_pod_that_spans_numa_nodes_is_counted_where_its_cpus_are(node, memory, cpus):
+    rest, full = (10.6, 30.4) if memory is True else (9, 32)
     async with node.recipe(memory=memory) as served:
         await node.launch("infer", box("main", 1, {GPU: 1}))
         await node.admit("train", box("main", cpus, {GPU: 4}, gib=40))
         await node.create("train")
-        assert await counted_gib(served) == [10.6, 30.4]
+        assert await counted_gib(served) == [rest, full]
     async with node.recipe(memory=memory) as served:
         await node.launch("db", box("main", 2, gib=12))
         assert node.made("db", "main").resources.cpus == "2-3"
-        assert await counted_gib(served) == [22.6, 30.4]
+        assert await counted_gib(served) == [rest + 12, full]
 
 
 async def test_prefer_counts_memory_through_restarts_and_binds_none(node):
@@ -534,7 +535,7 @@ async def test_the_change_to_prefer_counts_and_unbinds_the_running_containers(no
         pytest.param([box("db", 3.5, {VF: 1}, gib=8)], [8, 0], id="beside its device"),
         pytest.param([box("cache", 0.5, gib=40), box("db", 2, gib=8)], [8, 0], id="one of two containers"),
         pytest.param([box("db", 4, {GPU: 8}, gib=8)], [4, 4], id="exclusive CPUs on all NUMA nodes"),
-        pytest.param([box("db", 2, gib=62)], [30.4, 30.4], id="all memory"),
+        pytest.param([box("db", 2, gib=66)], [32, 32], id="all memory"),
     ],
 )
 async def test_prefer_counts_no_container_that_runs_on_the_whole_shared_pool(node, boxes, counted):
@@ -591,7 +592,7 @@ async def test_unbound_memory_follows_a_resize(node):
     async with node.recipe(memory="prefer"):
         await node.launch("db", box("main", 2, gib=4))
     before = [4, 0]
-    for cpus, gib, counted in ((2, 40, [30.4, 9.6]), (1.5, 10, [0, 0]), (2, 10, [10, 0]), (10, 10, [7, 3])):
+    for cpus, gib, counted in ((2, 40, [32, 8]), (1.5, 10, [0, 0]), (2, 10, [10, 0]), (10, 10, [7, 3])):
         async with node.recipe(memory="prefer") as served:
             assert await counted_gib(served) == before
             await node.runtime.update_container(node.made("db", "main").id, limits(box("", cpus, gib=gib)))
