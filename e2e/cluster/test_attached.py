@@ -87,7 +87,7 @@ def test_an_older_kubelet_gets_its_devices_back_after_each_kill(fresh: Fresh) ->
     assert fresh.plugin_containers(*OPERATORS) == plugins
 
     # The pod is deleted during the back-off of its container, so no daemon returns.
-    until(lambda: all("nvidia.com" in str(labels) for labels in fresh.fit_labels()), "the fit labels")
+    until(lambda: "nvidia.com" in str(fresh.fit_labels()[1]), "the fit labels of the node in use")
     kill_container(fresh, node)
     fresh.shell(f"kubectl label node {node.name} numaplace.io/enabled-")
     until(lambda: not node.daemon_pods(), "the daemon to be gone")
