@@ -29,6 +29,9 @@ for point in / /dev /home /root /tmp /usr /var /opt; do
     if mountpoint --quiet "$point"; then mount -o remount,bind,ro "$point"; fi
 done
 
+# The machine's own cache of kubectl may describe another version of an API server at the same address.
+export KUBECACHEDIR=/nonexistent
+
 # One bridge joins the nodes. Nothing leads out.
 ip link set lo up
 ip link add nodes type bridge
