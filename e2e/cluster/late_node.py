@@ -148,7 +148,10 @@ class LateNode:
         self._daemon_pod = unique(f"daemon-{self.worker.name}")
         new = Daemon(self._folder / self._daemon_pod, self._config, env=old.env, host="")
         ports = [{"name": "http", "containerPort": new.port}]
-        self.cluster.stand_in("DaemonSet", self._daemon_pod, ports=ports, nodeName=self.worker.name)
+        args = ["run", "--config", str(new.config_file)]
+        self.cluster.stand_in(
+            "DaemonSet", self._daemon_pod, ports=ports, args=args, nodeName=self.worker.name
+        )
         self.worker.daemon = new
         self.start_daemon()
         old.terminate()
