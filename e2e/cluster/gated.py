@@ -283,6 +283,11 @@ class GatedCluster:
         pod["spec"]["containers"][0] |= {"ports": list(ports), "args": list(args)}
         self.api.create(_OWN_PODS, pod)
 
+    def stand_in_for_daemon(self, daemon: Daemon, name: str, *, node: str) -> None:
+        """Create the pod that tells the gate a daemon's port, and the kubectl plugin its configuration."""
+        ports, args = [{"name": "http", "containerPort": daemon.port}], ["--config", str(daemon.config_file)]
+        self.stand_in("DaemonSet", name, ports=ports, args=args, nodeName=node)
+
     def start_gate(self, **values: object) -> None:
         """Start both replicas anew, and wait until the API server reaches them and they reach the daemons."""
         self.stop_gate()
@@ -585,9 +590,7 @@ def _worker(
     configuration["host"]["deviceInfoDirectory"] = str(host / "devinfo")
     env = {"KUBECONFIG": cluster.kubeconfig("DaemonSet"), "NODE_NAME": name}
     daemon = Daemon(where.folder / "daemon", configuration, env=env, host="")
-    ports = [{"name": "http", "containerPort": daemon.port}]
-    args = ["--config", str(daemon.config_file)]
-    cluster.stand_in("DaemonSet", f"daemon-{name}", ports=ports, args=args, nodeName=name)
+    cluster.stand_in_for_daemon(daemon, f"daemon-{name}", node=name)
     if options.vendors:
         # The chart's policy lets only this token write the node's fit labels.
         daemon.env["KUBECONFIG"] = node_kubeconfig(cluster, name)

@@ -147,11 +147,7 @@ class LateNode:
         old, old_pod = self.worker.daemon, self._daemon_pod
         self._daemon_pod = unique(f"daemon-{self.worker.name}")
         new = Daemon(self._folder / self._daemon_pod, self._config, env=old.env, host="")
-        ports = [{"name": "http", "containerPort": new.port}]
-        args = ["run", "--config", str(new.config_file)]
-        self.cluster.stand_in(
-            "DaemonSet", self._daemon_pod, ports=ports, args=args, nodeName=self.worker.name
-        )
+        self.cluster.stand_in_for_daemon(new, self._daemon_pod, node=self.worker.name)
         self.worker.daemon = new
         self.start_daemon()
         old.terminate()
