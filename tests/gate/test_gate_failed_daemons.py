@@ -26,17 +26,17 @@ async def until_held(site, is_held):
 async def test_the_replacement_waits_until_the_failed_pod_is_deleted(tmp_path, is_listed_again):
     async with gate_site(tmp_path) as site:
 
-        def lose_the_change():
-            if is_listed_again:
-                site.api.forget_history()
-                site.api.hang_up()
+        def change(action):
+            # Under the server's lock, the watch cannot send the change before the history is gone.
+            with site.api.changed:
+                action()
+                if is_listed_again:
+                    site.api.forget_history()
 
-        refuse(site)
-        lose_the_change()
+        change(lambda: refuse(site))
         await until_held(site, True)
         assert (await site.bind("np-bbbbb", namespace="numaplace")).endswith(f"is deleted: {CAUSE}")
-        site.api.delete("numaplace", "np-aaaaa")
-        lose_the_change()
+        change(lambda: site.api.delete("numaplace", "np-aaaaa"))
         await until_held(site, False)
 
 
