@@ -62,7 +62,10 @@ def topology_object(node: Node, *, policy: str) -> Json:
 
 @contextlib.contextmanager
 def exporting(api: Api, nodes: Sequence[Node], *, policy: str, every_seconds: float) -> Iterator[None]:
-    """Write the objects of these nodes now, and then periodically until the block ends."""
+    """Write the objects of these nodes now, and then periodically until the block ends.
+
+    They are then deleted. A daemon that starts within minutes of another producer's write would not publish.
+    """
     ended = threading.Event()
 
     def write() -> None:
@@ -83,3 +86,5 @@ def exporting(api: Api, nodes: Sequence[Node], *, policy: str, every_seconds: fl
     finally:
         ended.set()
         thread.join()
+        for node in nodes:
+            api.delete(f"{OBJECTS}/{node.name}")
