@@ -94,9 +94,10 @@ def cluster(tmp_path):
         yield cluster
 
 
-def test_the_example_files_let_pods_be_created_after_the_last_release(cluster, tmp_path):
+def test_the_example_files_let_pods_be_created_after_a_release_with_system_classes(cluster, tmp_path):
     cluster.set_node(GPU_TAINTS)
-    cluster.run(f"{INSTALL} --create-namespace".replace("charts/numaplace", str(released_chart(tmp_path))))
+    chart = released_chart(tmp_path, "0.14.0")
+    cluster.run(f"{INSTALL} --create-namespace".replace("charts/numaplace", str(chart)))
     upgrade = "helm upgrade numaplace charts/numaplace -n numaplace"
     assert "system-node-critical evicts users' pods" in cluster.run(f"{upgrade} --reuse-values")
     said = cluster.doctor_says(
