@@ -15,10 +15,9 @@ flags="-s -w"
 module=go tags=
 if [ "${NUMAPLACE_E2E_MANAGERS:-}" = 1.38 ]; then
     module=$here/conformance/kubelet-1.38 tags=kubelet_1_38
-    export GOTOOLCHAIN=go1.27.3
 fi
 
-command -v go >/dev/null || { echo "$name: Go 1.26 or newer is missing" >&2; exit 2; }
+command -v go >/dev/null || { echo "$name: Go 1.27 or newer is missing" >&2; exit 2; }
 key=$({ cat "$module.mod" "$module.sum" ./*.go ./*.s; go env GOVERSION; echo "$flags"; } | sha256sum | cut -c1-12)
 program=$cache/$name-$key
 if [ ! -x "$program" ]; then

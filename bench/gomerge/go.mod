@@ -1,4 +1,4 @@
 // Marks the module's root. build.sh takes the dependencies from e2e/conformance/kubelet-1.38.mod.
 module numaplace.example/bench/gomerge
 
-go 1.26.0
+go 1.27.0

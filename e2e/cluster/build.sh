@@ -27,7 +27,7 @@ export GOTOOLCHAIN=${GOTOOLCHAIN:-auto} # Debian's Go would not fetch a newer on
 cache=${NUMAPLACE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/numaplace}/e2e
 
 command -v go >/dev/null || {
-    echo "cluster: Go 1.26 or newer is missing (Debian package: golang-go, or https://go.dev/dl)" >&2
+    echo "cluster: Go 1.27 or newer is missing (Debian package: golang-go, or https://go.dev/dl)" >&2
     exit 2
 }
 
@@ -78,9 +78,9 @@ for version in 1.30.3 1.34.3; do
 done
 build pause v1 pause "-s -w" .
 build webhook v1 webhook "-s -w" .
-build etcd v3.7.3 etcd "-s -w" go.etcd.io/etcd/server/v3
+build etcd v3.7.5 etcd "-s -w" go.etcd.io/etcd/server/v3
 containerd_module=github.com/containerd/containerd/v2
-build containerd v2.4.2 containerd "-s -w -X $containerd_module/version.Version=v2.4.2" \
+build containerd v2.4.4 containerd "-s -w -X $containerd_module/version.Version=v2.4.4" \
     $containerd_module/cmd/containerd $containerd_module/cmd/containerd-shim-runc-v2 $containerd_module/cmd/ctr
 build controlplane "$kubernetes_version" controlplane "$kubernetes_flags" \
     k8s.io/kubernetes/cmd/kube-apiserver k8s.io/kubernetes/cmd/kube-controller-manager k8s.io/kubernetes/cmd/kube-scheduler \

@@ -30,7 +30,7 @@ if [ "$minor" != "$default" ] && [ ! -d "$minor" ]; then
     fi
 else
     [ "$minor" = "$default" ] || cd "$minor"
-    command -v go >/dev/null || die "Go 1.26 or newer is missing (Debian package: golang-go, or https://go.dev/dl)"
+    command -v go >/dev/null || die "Go 1.27 or newer is missing (Debian package: golang-go, or https://go.dev/dl)"
     # Inside the module, Go first fetches the toolchain that the module needs.
     go_version=$(go env GOVERSION) || die "$(cd / && go version) cannot build $version: install a newer Go"
     stamp="-X k8s.io/component-base/version"

@@ -11,7 +11,7 @@ export GOTOOLCHAIN=${GOTOOLCHAIN:-auto} # Debian's Go would not fetch a newer on
 cache=${NUMAPLACE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/numaplace}/tools
 
 command -v go >/dev/null || {
-    echo "chart tools: Go 1.26 or newer is missing (Debian package: golang-go, or https://go.dev/dl)" >&2
+    echo "chart tools: Go 1.27 or newer is missing (Debian package: golang-go, or https://go.dev/dl)" >&2
     exit 2
 }
 

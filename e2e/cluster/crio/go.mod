@@ -1,6 +1,6 @@
 module numaplace.example/e2e/cluster/crio
 
-go 1.26.6
+go 1.27.0
 
 require github.com/cri-o/cri-o v1.34.0
 

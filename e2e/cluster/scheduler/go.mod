@@ -1,6 +1,6 @@
 module numaplace.example/e2e/cluster/scheduler
 
-go 1.26.0
+go 1.27.0
 
 require sigs.k8s.io/scheduler-plugins v0.34.7
 

@@ -1,6 +1,6 @@
 module numaplace.example/e2e/kind
 
-go 1.25.0
+go 1.27.0
 
 require sigs.k8s.io/kind v0.33.0
 

@@ -1,6 +1,6 @@
 module numaplace.example/e2e/cluster/kubelet-1.35
 
-go 1.25.0
+go 1.27.0
 
 godebug default=go1.25
 

@@ -2,8 +2,6 @@ module numaplace.example/e2e/kubelet/1.38
 
 go 1.27.0
 
-toolchain go1.27.3
-
 godebug default=go1.27
 
 require k8s.io/kubernetes v1.38.0-rc.0
