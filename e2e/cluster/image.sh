@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds the image of the top-level Dockerfile without a container engine, and prints the path of its archive.
-# The base image is a Debian with Python, made by debootstrap. Both are kept in the end-to-end tests' cache until what
-# they are made from changes. Needs root, debootstrap and buildah (run.sh installs them).
+# The base image is a Debian from debootstrap, with conda-forge's build of the Python that the Dockerfile names. Both
+# images are kept in the end-to-end tests' cache until what they are made from changes. Needs root, micromamba,
+# debootstrap and buildah (run.sh installs the last two).
 #
 #   e2e/cluster/image.sh           localhost/numaplace:e2e, from the working tree
 #   e2e/cluster/image.sh COMMIT    localhost/numaplace:COMMIT, from that commit of this repository
@@ -9,8 +10,7 @@ set -euo pipefail
 self=$(realpath "$0")
 cd "$(dirname "$self")/../.."
 
-suite=bookworm # its Python is 3.11, as the Dockerfile's own base
-packages=python3,python3-venv,ca-certificates
+suite=bookworm
 mirror=${NUMAPLACE_DEBIAN_MIRROR:-http://deb.debian.org/debian}
 name=localhost/numaplace
 commit=${1:-}
@@ -30,12 +30,16 @@ private() {
 
 make_base() {
     local started=$SECONDS
-    say "base image: debootstrap of $suite; this takes a minute or two, once"
+    say "base image: debootstrap of $suite, with Python $python; this takes a minute or two, once"
     mkdir "$scratch/root"
-    private debootstrap --variant=minbase --include="$packages" "$suite" "$scratch/root" "$mirror" >"$scratch/log" 2>&1 ||
+    private debootstrap --variant=minbase --include=ca-certificates "$suite" "$scratch/root" "$mirror" >"$scratch/log" 2>&1 ||
         { tail -n 30 "$scratch/log" >&2; return 1; }
-    rm -rf "$scratch"/root/var/cache/apt/* "$scratch"/root/var/lib/apt/lists/* "$scratch"/root/usr/share/{doc,man,locale}/*
-    # As in the official Python images.
+    # As in the official Python images: in /usr/local, and without bytecode.
+    rm -r "$scratch/root/usr/local"
+    micromamba create --quiet --yes --always-copy --prefix "$scratch/root/usr/local" --relocate-prefix /usr/local \
+        --override-channels --channel conda-forge "python=$python" >&2
+    rm -rf "$scratch"/root/var/cache/apt/* "$scratch"/root/var/lib/apt/lists/* "$scratch"/root/usr/share/{doc,man,locale}/* \
+        "$scratch"/root/usr/local/{conda-meta,include,man,share}
     find "$scratch/root/usr" -name '*.pyc' -delete
     cp "$certificates" "$scratch/root/etc/ssl/certs/ca-certificates.crt"
     printf '[global]\ncert = %s\n' "$certificates" >"$scratch/root/etc/pip.conf"
@@ -84,13 +88,14 @@ mkdir -p "$cache"
 exec 9>"$cache/image.lock"
 flock 9
 
-base=$cache/base-$suite-$({ echo "$packages"; sed -n '/^make_base/,/^}/p' "$self"; cat "$certificates"; } | sha256sum | cut -c1-12).tar
-[ -f "$base" ] || make_base
 if [ -n "$commit" ]; then
     mkdir "$scratch/source"
     git archive "$commit" | tar -xC "$scratch/source" || { say "no commit $commit: run git fetch --unshallow"; exit 2; }
     cd "$scratch/source"
 fi
+python=$(sed -n 's/^ARG BASE=python:\(.*\)-slim$/\1/p' Dockerfile)
+base=$cache/base-$suite-$python-$({ sed -n '/^make_base/,/^}/p' "$self"; cat "$certificates"; } | sha256sum | cut -c1-12).tar
+[ -f "$base" ] || make_base
 inputs=$({
     cat Dockerfile .dockerignore
     sed -n '/^build_image/,/^}/p' "$self"

@@ -43,7 +43,7 @@ def stateful_set() -> Json:
     spec["volumes"] = [{"name": "data", "emptyDir": {}}]
     spec["volumes"] += [{"name": one, "hostPath": {"path": f"/{one}"}} for one in directories]
     spec["containers"][0] |= {
-        "command": ["/usr/bin/python3", "-S", "-c", program, "any", str(FIRST_MIB), str(LATER_MIB)],
+        "command": ["/usr/local/bin/python3", "-S", "-c", program, "any", str(FIRST_MIB), str(LATER_MIB)],
         "volumeMounts": [{"name": one, "mountPath": f"/{one}"} for one in ("data", *directories)],
     }
     labels = {"app": "db"}

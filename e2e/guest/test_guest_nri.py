@@ -61,7 +61,7 @@ def run_toucher(site: Site, resources: Mapping[str, object], cpu: int | str, *am
     program = Path(__file__).with_name("touch_memory.py").read_text()
     manifest["spec"]["volumes"] = [{"name": one, "hostPath": {"path": f"/{one}"}} for one in directories]
     manifest["spec"]["containers"][0] |= {
-        "command": ["/usr/bin/python3", "-S", "-c", program, *map(str, (cpu, *amounts_mib))],
+        "command": ["/usr/local/bin/python3", "-S", "-c", program, *map(str, (cpu, *amounts_mib))],
         "resources": resources,
         "volumeMounts": [{"name": one, "mountPath": f"/{one}", "readOnly": True} for one in directories],
     }
