@@ -2,10 +2,10 @@
 #
 #   docker build --platform linux/amd64 -t registry.example.com/numaplace:0.15.0 .
 #
-# Another base, by digest or from a mirror, needs Python 3.11 with venv in both stages:
+# Another base, by digest or from a mirror, needs Python 3.15 with venv in both stages:
 #
-#   docker build --build-arg BASE=mirror.example.com/python:3.11-slim -t ... .
-ARG BASE=python:3.11-slim
+#   docker build --build-arg BASE=mirror.example.com/python:3.15-slim -t ... .
+ARG BASE=python:3.15-slim
 
 FROM ${BASE} AS build
 WORKDIR /src
@@ -54,7 +54,7 @@ RUN find / -xdev -type f -perm /6002 -exec chmod a-s,o-w {} + \
     && rm -rf /usr/local/lib/python3*/site-packages/* /usr/local/bin/pip* /usr/local/bin/wheel
 # The official Python images have no bytecode for the standard library. Each process would compile its imports again,
 # which doubles the time of a short one. The excluded packages are never imported.
-RUN python3 -B -m compileall -q -f --invalidation-mode unchecked-hash -x '/(tests?|idlelib|lib2to3|tkinter|turtledemo)/' \
+RUN python3 -B -m compileall -q -f --invalidation-mode unchecked-hash -x '/(tests?|idlelib|tkinter|turtledemo)/' \
         "$(python3 -B -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 
 FROM base

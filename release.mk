@@ -3,7 +3,7 @@ OWNER    ?=
 REGISTRY ?= ghcr.io
 SOURCE   ?= https://github.com/$(OWNER)/numaplace
 ARCHES   ?= amd64 arm64
-BASE     ?= docker.io/library/python:3.11-slim
+BASE     ?= docker.io/library/python:3.15-slim
 HELM     ?= helm
 # 1 for a registry without TLS.
 PLAIN_HTTP ?=

@@ -13,7 +13,6 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import count
-from typing import TypeVar
 
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
 from numaplace.adapters.kubelet.api import pods_pb2
@@ -24,8 +23,6 @@ CPUS_PER_NODE = 64
 CPUS_PER_POD = 2
 OTHER_BYTES = 8 * 1024
 """Of a pod's object what nobody reads here: volumes, probes, managed fields, status."""
-
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +139,7 @@ class Machine:
             resource_name=RESOURCE, device_ids=[device], topology=_topology(self._numa[device])
         )
 
-    def _rotated(self, items: Sequence[_T]) -> list[_T]:
+    def _rotated[T](self, items: Sequence[T]) -> list[T]:
         start = self._random.randrange(len(items))
         return [*items[start:], *items[:start]]
 

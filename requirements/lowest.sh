@@ -1,6 +1,6 @@
 #!/bin/sh
 # `make lowest`: installs the wheel with the lowest versions that pyproject.toml allows, and tests it there.
-# Arguments: uv, and Python 3.11.
+# Arguments: uv, and Python 3.15.
 set -eu
 uv=$1
 cd "$(dirname "$0")/.."

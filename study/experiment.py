@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from dataclasses import dataclass
-from typing import TypeVar
 
 from study.arms import Arm, arms_for
 from study.measures import measure
@@ -16,9 +15,6 @@ from study.worlds import World
 
 Progress = Callable[[int, int], None]
 """Called with the numbers of finished and of all tasks."""
-S = TypeVar("S")
-T = TypeVar("T")
-U = TypeVar("U")
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +100,7 @@ def _play_short(task: tuple[World, float, int, Effort]) -> ShortScores:
     return play_short(world, load, seed=seed, traces=effort.short_traces)
 
 
-def _spread(
+def _spread[S, T](
     function: Callable[[S], T], tasks: Sequence[S], *, processes: int, progress: Progress | None
 ) -> list[T]:
     """Return the function's values in the order of the tasks."""
@@ -117,7 +113,7 @@ def _spread(
         return [future.result() for future in futures]
 
 
-def _told(value: U, number: int, total: int, progress: Progress | None) -> U:
+def _told[U](value: U, number: int, total: int, progress: Progress | None) -> U:
     if progress is not None:
         progress(number + 1, total)
     return value

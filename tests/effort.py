@@ -11,14 +11,12 @@ from collections.abc import Iterable
 from fractions import Fraction
 from itertools import cycle, islice, product
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
 EFFORT = Fraction(os.environ.get("NUMAPLACE_TEST_SEEDS") or "1/6")
 LEAST_EXAMPLES = 10
-
-_T = TypeVar("_T")
 
 
 def part(count: int) -> int:
@@ -31,7 +29,7 @@ def examples(count: int) -> int:
     return max(part(count), LEAST_EXAMPLES)
 
 
-def sample(cases: Iterable[_T], *, seed: str = "") -> list[_T]:
+def sample[T](cases: Iterable[T], *, seed: str = "") -> list[T]:
     """Return the tried part of an exhaustive list of cases: a seeded sample, or all of them."""
     every = list(cases)
     return every if EFFORT >= 1 else Random(seed).sample(every, part(len(every)))

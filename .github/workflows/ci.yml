@@ -18,15 +18,6 @@ jobs:
         with: {cache: chart}
       - run: .ci/run check test chart collect
 
-  newest-python:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-python@v7
-        with: {python-version: "3.14"}
-      - run: .ci/run test
-
   e2e:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

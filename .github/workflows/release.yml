@@ -34,7 +34,7 @@ jobs:
       - uses: actions/checkout@v7
         with: {persist-credentials: false}
       - uses: actions/setup-python@v7
-        with: {python-version: "3.11"}
+        with: {python-version: "3.15"}
       # The runner has buildah, helm and gh.
       - run: sudo apt-get update -q && sudo apt-get install -y -q qemu-user-static
       - run: make dist

@@ -61,7 +61,7 @@ class Api:
             if error.code != 404:
                 raise
 
-    def watch(self, path: str) -> Generator[tuple[str, Json], None, None]:
+    def watch(self, path: str) -> Generator[tuple[str, Json]]:
         """Yield the type and object of each event, beginning with the objects that exist."""
         known = self._credentials
         request = urllib.request.Request(

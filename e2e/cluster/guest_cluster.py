@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from pathlib import Path
-from typing import TypeVar
 
 import yaml
 from cluster.anycluster import IMAGE, KUBELET_CONFIGURATION
@@ -36,8 +35,6 @@ from guest.node import NODE_NAME, container_output, containerd_configuration
 from harness.daemon import COMMAND
 from harness.waiters import until
 from numaplace import __version__
-
-T = TypeVar("T")
 
 NUMA_NODE = NumaNode(cpus=6, memory_mib=2560, ports=1, hugepages=96)
 """It has room for two DPDK pods and a database, so only a goal takes them to another NUMA node."""
@@ -100,7 +97,7 @@ _KUBELET = {
 }
 
 
-def wait(condition: Callable[[], T | None], what: str, *, detail: Callable[[], object] | None = None) -> T:
+def wait[T](condition: Callable[[], T | None], what: str, *, detail: Callable[[], object] | None = None) -> T:
     """``until`` at the pace of an emulated machine."""
     return until(condition, what, limit_seconds=SLOW_SECONDS, every_seconds=2, detail=detail)
 

@@ -229,7 +229,7 @@ class History:
         """Provide the program once two starts have failed."""
         key, least = (expected.pod.name, "main"), self._repairable_at[expected.pod.name]
         until(
-            lambda: all(map(operator.ge, self._twins.attempts(key), least)),
+            lambda: all(map(operator.ge, self._twins.attempts(key), least, strict=True)),
             f"two failed starts of {key}",
             limit_seconds=SETTLE_SECONDS,
         )

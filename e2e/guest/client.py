@@ -38,7 +38,7 @@ class Agent:
         """Return whether the agent responds yet."""
         try:
             return self.attempt("true", seconds=3).code == 0
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
 
     def attempt(

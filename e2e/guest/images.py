@@ -191,7 +191,7 @@ def layers(image: Path) -> list[Layer]:
     with tarfile.open(image) as archive:
         manifest = json.loads(archive.extractfile("manifest.json").read())[0]
         config = json.loads(archive.extractfile(manifest["Config"]).read())
-    return list(map(Layer, manifest["Layers"], config["rootfs"]["diff_ids"]))
+    return list(map(Layer, manifest["Layers"], config["rootfs"]["diff_ids"], strict=True))
 
 
 def squash_layers(target: Path, stack: Sequence[Layer], *, tools: Path, image: Path) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from math import inf
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
 import yaml
@@ -27,8 +27,6 @@ from harness.pods import Pod
 from harness.rejections import Rejected
 from harness.waiters import until
 from numaplace.adapters.host.host import parse_cpulist
-
-T = TypeVar("T")
 
 NODE_NAME = "n1"
 STATE = "/var/lib/kubelet"
@@ -182,7 +180,7 @@ class GuestNode:
         try:
             podresources.list_pods(self._pod_resources)
             self._fetch_pods()
-        except (grpc.RpcError, OSError):
+        except grpc.RpcError, OSError:
             return False
         return self.guest.agent.attempt("test", "-S", f"{STATE}/device-plugins/kubelet.sock").code == 0
 
@@ -322,13 +320,13 @@ def probe_manifest(pod: Pod) -> dict[str, Any]:
     return manifest
 
 
-def _with_retries(ask: Callable[[], T]) -> T:
+def _with_retries[T](ask: Callable[[], T]) -> T:
     """Call a running kubelet, and retry after errors: on a busy guest, a single call may time out."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     while True:
         try:
             return ask()
-        except (grpc.RpcError, OSError):
+        except grpc.RpcError, OSError:
             if time.monotonic() > deadline:
                 raise
             time.sleep(ASK_SECONDS)

@@ -135,7 +135,7 @@ class SimulatedNode:
     def _has_only(self, names: Collection[str]) -> bool:
         try:
             return self.known() | self.all_running().keys() <= frozenset(names)
-        except (grpc.RpcError, OSError):
+        except grpc.RpcError, OSError:
             return False
 
 

@@ -7,14 +7,12 @@ import contextlib
 import threading
 from collections.abc import Coroutine, Iterator, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from numaplace.core.model.names import ResourceName
 from numaplace.demo.emulator import AdmissionResult, ContainerSpec, EmulatedNode, KubeletEmulator, PodSpec
 
 from harness.pods import Container, Pod
-
-T = TypeVar("T")
 
 LIMIT_SECONDS = 60.0
 
@@ -61,7 +59,7 @@ class EmulatedKubelet:
         """Restart the kubelet. Pods keep their resources."""
         self._run(self._emulator.restart())
 
-    def _run(self, work: Coroutine[Any, Any, T]) -> T:
+    def _run[T](self, work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(LIMIT_SECONDS + 5)
 
 

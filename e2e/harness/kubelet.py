@@ -219,7 +219,7 @@ class Kubelet:
         try:
             podresources.list_pods(self.pod_resources_socket)
             self.pods()
-        except (grpc.RpcError, OSError):
+        except grpc.RpcError, OSError:
             return False
         return _accepts(self.registration_socket)
 

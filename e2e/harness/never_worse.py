@@ -94,7 +94,7 @@ def _shrunk(process: ConformanceProcess, case: SteeringCase) -> Scenario:
     def fails(candidate: Scenario) -> bool:
         try:
             return any(_Trial(process, replace(case, scenario=candidate), SteeringTally()).problems())
-        except (_RefusedScenarioError, NumaplaceError, ValueError, LookupError):
+        except _RefusedScenarioError, NumaplaceError, ValueError, LookupError:
             return False
 
     small = normalise(case.scenario)

@@ -111,7 +111,7 @@ class PersonaSite:
             one.keep()
         try:
             found = self.node.allocatable()
-        except (grpc.RpcError, OSError):
+        except grpc.RpcError, OSError:
             return {}
         return {
             one.vendor.resource: len(found.get(one.vendor.resource, ())) for one in self.personas.values()

@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import grpc
 from numaplace.adapters.kubelet.api import podresources_pb2 as pb
 from numaplace.adapters.kubelet.api import podresources_pb2_grpc as rpc
 
 from harness.waiters import until
-
-T = TypeVar("T")
 
 CHANNEL_OPTIONS = (("grpc.default_authority", "localhost"), ("grpc.use_local_subchannel_pool", 1))
 
@@ -73,7 +70,7 @@ def shown_devices(socket: Path) -> dict[str, dict[str, frozenset[int]]]:
     return shown
 
 
-def _call(socket: Path | str, call: Callable[[rpc.PodResourcesListerStub], T]) -> T:
+def _call[T](socket: Path | str, call: Callable[[rpc.PodResourcesListerStub], T]) -> T:
     target = socket if isinstance(socket, str) else f"unix:{socket}"
     # Use a new channel for each call: a reused one would wait out its backoff after a kubelet restart.
     with grpc.insecure_channel(target, options=CHANNEL_OPTIONS) as channel:
@@ -81,7 +78,7 @@ def _call(socket: Path | str, call: Callable[[rpc.PodResourcesListerStub], T]) -
         return until(lambda: _unless_limited(lambda: call(stub)), "the kubelet's rate limit to let us in")
 
 
-def _unless_limited(call: Callable[[], T]) -> T | None:
+def _unless_limited[T](call: Callable[[], T]) -> T | None:
     # All clients on the node share a limit of 100 calls per second, so the tests compete with the daemon.
     try:
         return call()

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 LIMIT_SECONDS = 60.0
 """On a busy machine the daemon alone may take 20 s to start."""
@@ -16,7 +13,7 @@ class NeverHappenedError(AssertionError):
     """A condition did not come true in its time."""
 
 
-def until(
+def until[T](
     condition: Callable[[], T | None],
     what: str,
     *,

@@ -105,7 +105,7 @@ class Machine:
         """Return the ids of the plugins' healthy devices; ``None`` while the kubelet does not respond."""
         try:
             found = self.node.allocatable()
-        except (grpc.RpcError, OSError):
+        except grpc.RpcError, OSError:
             return None
         return {name: ids for name, ids in found.items() if ids and name != MARKER}
 

@@ -52,7 +52,7 @@ class CapacityWatch:
             counts: Mapping[str, int] | None
             try:
                 counts = {resource: len(ids) for resource, ids in node.allocatable().items()}
-            except (grpc.RpcError, OSError, AssertionError):
+            except grpc.RpcError, OSError, AssertionError:
                 counts = None
             self.samples.append(Sample(time.monotonic(), counts))
 

@@ -115,7 +115,7 @@ class VendorSite:
         """Count the kubelet's healthy devices by resource. The result is empty if it does not respond."""
         try:
             found = self.node.allocatable()
-        except (grpc.RpcError, OSError):
+        except grpc.RpcError, OSError:
             return {}
         return {resource: len(found.get(resource, ())) for resource in self.full}
 

@@ -132,7 +132,7 @@ def test_the_command_page_names_every_command():
     ids=["data", "help"],
 )
 def test_a_reader_that_goes_away_is_not_complained_about(argv, codes):
-    """argparse ignores a failed write. Help that fits the buffer, as on Python 3.14, fails only later."""
+    """argparse ignores a failed write. Help that fits the buffer fails only later."""
     process = subprocess.Popen(
         [sys.executable, "-m", "numaplace", *argv], stdout=subprocess.PIPE, stderr=subprocess.PIPE
     )

@@ -34,6 +34,10 @@ class _Process:
         self.returncode = int(await status.readline())
         return self.returncode
 
+    def send_signal(self, number: int) -> None:
+        with suppress(ProcessLookupError):
+            os.kill(self.pid, number)
+
     async def wait(self) -> int:
         return await asyncio.shield(self._exit)
 

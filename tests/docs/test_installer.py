@@ -45,7 +45,7 @@ def test_without_settings_only_the_certificates_of_requests_are_added():
 
 
 def install(environment: Path, name: str) -> Path:
-    info = environment / f"lib/python3.11/site-packages/{name}-1.0.dist-info"
+    info = environment / f"lib/python3.15/site-packages/{name}-1.0.dist-info"
     info.mkdir(parents=True)
     files = [f"{name}.py", f"{info.name}/INSTALLER", f"{info.name}/RECORD"]
     for file in files:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from numaplace.adapters.nri.answers import PLUGIN_SERVICE
 from numaplace.adapters.nri.api import nri_pb2 as pb
@@ -16,9 +16,6 @@ from numaplace.adapters.nri.values import Runtime
 from numaplace.util.errors import PeerError
 
 from .strict_stream import StrictStream
-
-_T = TypeVar("_T")
-
 
 CONTAINERD = Runtime("containerd", "v2.4.2", "v0.12.3")
 
@@ -93,7 +90,7 @@ class PluginConnection:
         call = self._client.call(PLUGIN_SERVICE, method, payload, timeout_seconds=limit)
         return await self._unless_ended(asyncio.ensure_future(call), 2 * limit)
 
-    async def _unless_ended(self, future: asyncio.Future[_T], timeout_seconds: float) -> _T:
+    async def _unless_ended[T](self, future: asyncio.Future[T], timeout_seconds: float) -> T:
         waiting: set[asyncio.Future[Any]] = {future, self.ended}
         await asyncio.wait(waiting, timeout=timeout_seconds, return_when=asyncio.FIRST_COMPLETED)
         if future.done():

@@ -16,18 +16,18 @@ from numaplace import __version__
 from hack.image import check
 
 ROOT = Path(__file__).parents[2]
-SITE = "opt/numaplace/lib/python3.11/site-packages"
+SITE = "opt/numaplace/lib/python3.15/site-packages"
 COMPONENTS = [
     *(f"pkg:pypi/{name}@{version}" for name, version in check.locked().items()),
     "pkg:deb/debian/libc6@2.36-9?arch=amd64&distro=debian-12",
-    "pkg:generic/python@3.11.9",
+    "pkg:generic/python@3.15.1",
 ]
 FILES = {
     f"{SITE}/numaplace/__init__.py": 0o644,
-    f"{SITE}/numaplace/__pycache__/__init__.cpython-311.pyc": 0o644,
+    f"{SITE}/numaplace/__pycache__/__init__.cpython-315.pyc": 0o644,
     "opt/numaplace/bin/numaplace": 0o755,
 }
-STDLIB = "usr/local/lib/python3.11"
+STDLIB = "usr/local/lib/python3.15"
 BASE_SITE = f"{STDLIB}/site-packages"
 BASE = {
     "usr/bin/su": 0o4755,
@@ -38,7 +38,7 @@ BASE = {
 HARDENED = {
     "usr/bin/su": 0o755,
     f"{BASE_SITE}/.wh.pip": 0,
-    f"{STDLIB}/asyncio/__pycache__/tasks.cpython-311.pyc": 0o644,
+    f"{STDLIB}/asyncio/__pycache__/tasks.cpython-315.pyc": 0o644,
 }
 
 
@@ -136,7 +136,7 @@ def test_a_good_image_is_described_in_a_line(tmp_path: Path, capsys: pytest.Capt
             {"described": bill([*COMPONENTS, "pkg:deb/debian/binutils@2"])},
             "['binutils'], which are not installed",
         ),
-        ({"hardened": {}}, "python3.11/asyncio/tasks.py is not compiled"),
+        ({"hardened": {}}, "python3.15/asyncio/tasks.py is not compiled"),
         ({"hardened": {}}, "usr/bin/su has the mode 4755"),
         ({"hardened": {"usr/bin/su": 0o755}}, "pip or setuptools is left"),
     ],

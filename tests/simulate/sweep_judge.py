@@ -249,7 +249,7 @@ class _Case:
             mine = [self.score(self.gpus, self.vfs(network)) for network in self.networks]
             scores = {gpus: [self.best_score(gpus, network) for network in self.networks] for gpus in rivals}
             # Nothing says which network matters more, so a rival must be as good for both.
-            rivals = [gpus for gpus in rivals if all(map(int.__ge__, scores[gpus], mine))]
+            rivals = [gpus for gpus in rivals if all(map(int.__ge__, scores[gpus], mine, strict=True))]
             if mine != [self.best_score(self.gpus, network) for network in self.networks]:
                 yield "nic-far"
                 return

@@ -8,10 +8,10 @@ runs:
   using: composite
   steps:
     - uses: actions/setup-python@v7
-      with: {python-version: "3.11"}
+      with: {python-version: "3.15"}
     - uses: actions/setup-go@v7
       id: go
-      with: {go-version: "1.26", cache: false}
+      with: {go-version: "1.27", cache: false}
     # A cache cannot be updated, so its key has every input of the builds' own keys.
     - uses: actions/cache@v6
       with:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import TypeVar
 from urllib.parse import quote, urlsplit
 
 from numaplace.api.codec import Endpoint, decode
@@ -12,8 +11,6 @@ from numaplace.util.errors import InputError, PeerError
 MAX_BYTES = 8 << 20
 TIMEOUT_SECONDS = 3.0
 _HOST = re.compile(r"[\w.:%\[\]-]+", re.ASCII)
-
-_E = TypeVar("_E", bound=Endpoint)
 
 
 class DaemonClient:
@@ -56,7 +53,7 @@ class DaemonClient:
             raise PeerError(f"{status} {body[:200].decode(errors='replace').strip()}", code=str(status))
         return body
 
-    async def read(self, endpoint: type[_E]) -> _E | None:
+    async def read[E: Endpoint](self, endpoint: type[E]) -> E | None:
         """Return the response, or ``None`` if the endpoint is unavailable or the response is invalid."""
         try:
             return decode(await self.get(endpoint.PATH), endpoint)

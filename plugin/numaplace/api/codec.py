@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import json
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 import msgspec
-
-_T = TypeVar("_T")
 
 
 class Record(msgspec.Struct, frozen=True, rename="camel"):
@@ -29,9 +27,9 @@ def encode(response: object) -> bytes:
         return text.encode(errors="replace")
 
 
-def decode(body: str | bytes, response_type: type[_T]) -> _T | None:
+def decode[T](body: str | bytes, response_type: type[T]) -> T | None:
     """Return the response, or ``None`` if the body is not valid JSON of this type."""
     try:
         return msgspec.json.decode(body, type=response_type)
-    except (msgspec.MsgspecError, ValueError, RecursionError):
+    except msgspec.MsgspecError, ValueError, RecursionError:
         return None

@@ -6,15 +6,13 @@ Each value is read independently of the others, so that one run reports every pr
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from numaplace.config.fields import Field, fields_of
 from numaplace.config.yamlfile.document import Items, Section
 from numaplace.config.yamlfile.keys import Keys
-
-R = TypeVar("R", bound=msgspec.Struct)
 
 MAX_SECTIONS = 256
 """The maximum length of a list of nested records.
@@ -23,7 +21,7 @@ The limit matters for ``resources``, because the daemon starts a server and task
 """
 
 
-def build(record: type[R], keys: Keys) -> R | None:
+def build[R: msgspec.Struct](record: type[R], keys: Keys) -> R | None:
     """Build a record from a mapping. If the mapping is invalid, add to ``keys.problems`` and return ``None``.
 
     A key without a value counts as not set.
@@ -52,7 +50,7 @@ def read_fields(fields: Iterable[Field], keys: Keys) -> dict[str, Any]:
     return values
 
 
-def _section(field: Field, record: type[R], keys: Keys) -> object:
+def _section[R: msgspec.Struct](field: Field, record: type[R], keys: Keys) -> object:
     allowed = "a mapping of " + ", ".join(one.key for one in fields_of(record))
     written = keys.section.entries[field.key]
     if field.repeated and not (field.lone and not isinstance(written, Items)):

@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from numaplace import __version__
 from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
@@ -40,7 +40,6 @@ HANDOVER_SECONDS = 10.0
 """After a reload has replaced a ``Node``, the old ``Node`` has this long to finish its calls in flight."""
 
 Load = Callable[[], Loaded]
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +58,7 @@ class Signals:
         self.reload.clear()
         return wanted is not None
 
-    async def unless_stopped(self, future: asyncio.Future[_T]) -> _T | None:
+    async def unless_stopped[T](self, future: asyncio.Future[T]) -> T | None:
         """Return the future's result. If the daemon must stop first, cancel it and return ``None``."""
         stop = asyncio.create_task(self.stop.wait())
         try:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import pkgutil
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from numaplace.config.schema import ClusterMode, Config, NriMode
 from numaplace.daemon.feature import Feature, NodeServices
@@ -22,12 +22,11 @@ if TYPE_CHECKING:
     from numaplace.daemon.features.steering.feature import SteeringFeature
     from numaplace.daemon.features.variables.feature import VariablesFeature
 
-_F = TypeVar("_F", bound=Feature)
 _IN = "numaplace.daemon.features"
 
 
 @dataclass(frozen=True, eq=False)
-class Row(Generic[_F]):
+class Row[F: Feature]:
     """One feature in the table. ``path`` is ``module:Class``; the class is called with the ``NodeServices``.
 
     ``enabled`` says whether a configuration turns the feature on. ``needs`` maps the names of further keyword
@@ -41,8 +40,8 @@ class Row(Generic[_F]):
     needs: Mapping[str, Row[Any]] = field(default_factory=dict)
     api_server: bool = False
 
-    def load(self) -> Callable[..., _F]:
-        feature: Callable[..., _F] = pkgutil.resolve_name(self.path)
+    def load(self) -> Callable[..., F]:
+        feature: Callable[..., F] = pkgutil.resolve_name(self.path)
         return feature
 
 
@@ -116,11 +115,11 @@ class Features:
                 cluster = {"cluster": services.cluster} if row.api_server else {}
                 self._built[row] = row.load()(services, **needs, **cluster, **arguments.get(row, {}))
 
-    def get(self, row: Row[_F]) -> _F | None:
+    def get[F: Feature](self, row: Row[F]) -> F | None:
         return self._built.get(row)
 
-    def __getitem__(self, row: Row[_F]) -> _F:
-        feature: _F = self._built[row]
+    def __getitem__[F: Feature](self, row: Row[F]) -> F:
+        feature: F = self._built[row]
         return feature
 
     def __iter__(self) -> Iterator[Feature]:

@@ -86,11 +86,8 @@ class DaemonProcess:
             self._grown.notify_all()
 
     def send(self, number: signal.Signals) -> None:
-        # Avoid ``Process.send_signal``: in Python 3.11 it polls whether the child has exited, and that poll
-        # consumes the exit code for which asyncio is waiting (python/cpython#87744).
         if self._process.returncode is None:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(self._process.pid, number)
+            self._process.send_signal(number)
 
     async def stop(self) -> int:
         """Send SIGTERM, and SIGKILL if that takes too long; return the exit code."""

@@ -97,7 +97,7 @@ class DemoRun:
     held: Held
 
 
-async def run_demo(settings: Sequence[DemoSetting] = SETTINGS) -> AsyncGenerator[DemoRun, None]:
+async def run_demo(settings: Sequence[DemoSetting] = SETTINGS) -> AsyncGenerator[DemoRun]:
     """Yield one run for each setting, in their order; ``PeerError`` if a daemon does not start.
 
     Close the generator (``contextlib.aclosing``): that ends the remaining runs.

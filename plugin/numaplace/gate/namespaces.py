@@ -55,7 +55,7 @@ class _Listing:
         self._store = store
         self._waits: dict[str, str] = {}
 
-    def take(self, namespaces: Iterable[_Metadata]) -> Generator[None, None, None]:
+    def take(self, namespaces: Iterable[_Metadata]) -> Generator[None]:
         for one in namespaces:
             self._waits[one.name] = one.labels.wait
             yield

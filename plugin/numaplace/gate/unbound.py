@@ -143,7 +143,7 @@ class UnboundPods:
         self.forget_copies()
         return self
 
-    def take(self, pods: Iterable[WatchedPod]) -> Generator[None, None, None]:
+    def take(self, pods: Iterable[WatchedPod]) -> Generator[None]:
         for pod in pods:
             self._put(pod)
             yield

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Generic, TypeVar
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from prometheus_client.core import Metric
 
 PREFIX = "numaplace"
 DURATION_BUCKETS_SECONDS = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5)
-
-M = TypeVar("M", Counter, Gauge, Histogram)
 
 
 class Registry(CollectorRegistry):
@@ -23,7 +20,7 @@ class Registry(CollectorRegistry):
             yield metric
 
 
-class Family(Generic[M]):
+class Family[M: (Counter, Gauge, Histogram)]:
     """A labelled metric that keeps its children: looking one up is one dictionary access."""
 
     def __init__(self, metric: M, *, labels: tuple[str, ...]) -> None:
@@ -74,6 +71,6 @@ class Families:
         for family in self._families:
             family.forget(resource)
 
-    def _keep(self, family: Family[M]) -> Family[M]:
+    def _keep[M: (Counter, Gauge, Histogram)](self, family: Family[M]) -> Family[M]:
         self._families.append(family)
         return family

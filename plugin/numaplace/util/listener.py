@@ -226,7 +226,7 @@ class Listener:
                 break
             try:
                 client, (address, *_) = self._socket.accept()
-            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+            except BlockingIOError, InterruptedError, ConnectionAbortedError:
                 return
             except OSError:
                 pause_seconds = EXHAUSTED_SECONDS

@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import TypeVar
-
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 
-class Recent(OrderedDict[_K, _V]):
+class Recent[K, V](OrderedDict[K, V]):
     """Keeps at most ``limit`` keys. When it is full, ``put`` drops the key that was put least recently."""
 
     def __init__(self, *, limit: int = 1024) -> None:
         super().__init__()
         self._limit = limit
 
-    def put(self, key: _K, value: _V) -> None:
+    def put(self, key: K, value: V) -> None:
         self[key] = value
         self.move_to_end(key)
         if len(self) > self._limit:

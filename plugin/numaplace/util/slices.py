@@ -8,14 +8,11 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Generator
-from typing import TypeVar
 
 SLICE_SECONDS = 0.001
 
-_T = TypeVar("_T")
 
-
-async def in_slices(steps: Generator[None, None, _T]) -> _T:
+async def in_slices[T](steps: Generator[None, None, T]) -> T:
     """Run the generator in slices, and return its result.
 
     The generator must yield often, because other tasks cannot run between two of its yields.
@@ -31,7 +28,7 @@ async def in_slices(steps: Generator[None, None, _T]) -> _T:
         await asyncio.sleep(0)
 
 
-def at_once(steps: Generator[None, None, _T]) -> _T:
+def at_once[T](steps: Generator[None, None, T]) -> T:
     """Run the generator to its end without pausing, and return its result."""
     while True:
         try:

@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Generic, ParamSpec
-
-_P = ParamSpec("_P")
 
 
-class Subscribers(Generic[_P]):
+class Subscribers[**P]:
     """A callable that calls each subscriber, in the order in which they were added."""
 
     def __init__(self) -> None:
-        self._callbacks: list[Callable[_P, object]] = []
+        self._callbacks: list[Callable[P, object]] = []
 
-    def add(self, callback: Callable[_P, object]) -> None:
+    def add(self, callback: Callable[P, object]) -> None:
         self._callbacks.append(callback)
 
-    def __call__(self, *args: _P.args, **kwargs: _P.kwargs) -> None:
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> None:
         for callback in self._callbacks:
             callback(*args, **kwargs)

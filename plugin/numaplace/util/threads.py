@@ -11,15 +11,12 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 MAX_LEFT_BEHIND = 16
 _LEFT_BEHIND = "left behind: "
 
-_T = TypeVar("_T")
 
-
-def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
+def in_thread[T](function: Callable[[], T], *, name: str) -> asyncio.Future[T]:
     """Run the function in a new daemon thread, and return a future for its result or exception.
 
     If the future is cancelled, the thread is *left behind*: it keeps running, and its result is ignored. If
@@ -27,7 +24,7 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
     future gets a ``TimeoutError``.
     """
     loop = asyncio.get_running_loop()
-    future: asyncio.Future[_T] = loop.create_future()
+    future: asyncio.Future[T] = loop.create_future()
     hanging = _left_behind(name)
     if hanging >= MAX_LEFT_BEHIND:
         future.set_exception(TimeoutError(f"{name}: {hanging} earlier calls still hang"))
@@ -46,7 +43,7 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
         with suppress(RuntimeError):
             loop.call_soon_threadsafe(settle, call)
 
-    def done(_: asyncio.Future[_T]) -> None:
+    def done(_: asyncio.Future[T]) -> None:
         if future.cancelled():
             thread.name = _LEFT_BEHIND + name
         else:
@@ -60,16 +57,16 @@ def in_thread(function: Callable[[], _T], *, name: str) -> asyncio.Future[_T]:
     return future
 
 
-async def in_thread_until_done(
-    function: Callable[[], _T], *, name: str, late_seconds: float, on_late: Callable[[], object]
-) -> _T:
+async def in_thread_until_done[T](
+    function: Callable[[], T], *, name: str, late_seconds: float, on_late: Callable[[], object]
+) -> T:
     """Like ``in_thread``, but start another call whenever none has finished within ``late_seconds``.
 
     The time limit doubles with each new call. A call can be late because it hangs, or because the process is
     short of CPU time. In the second case, each new call would be late too. So the earlier calls keep running,
     and the first result of any call is returned.
     """
-    calls: list[asyncio.Future[_T]] = []
+    calls: list[asyncio.Future[T]] = []
     try:
         while True:
             if _left_behind(name) < MAX_LEFT_BEHIND:

@@ -63,7 +63,7 @@ async def raw_server(connected: Connected) -> AsyncIterator[str]:
         handlers.add(asyncio.current_task())
         try:
             await connected(reader, writer)
-        except (ConnectionError, asyncio.IncompleteReadError, asyncio.CancelledError):
+        except ConnectionError, asyncio.IncompleteReadError, asyncio.CancelledError:
             pass
         finally:
             writer.transport.abort()
@@ -72,7 +72,7 @@ async def raw_server(connected: Connected) -> AsyncIterator[str]:
         try:
             yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         finally:
-            # From Python 3.12, a closing server waits for its connections.
+            # A closing server waits for its connections.
             for handler in handlers:
                 handler.cancel()
 

@@ -72,7 +72,7 @@ def test_the_field_count_has_bounded_work_and_misses_nothing_that_the_parser_bui
 def outcome(read, raw):
     try:
         return read(raw)
-    except (PeerError, DecodeError):
+    except PeerError, DecodeError:
         return None
 
 

@@ -148,7 +148,7 @@ def test_a_well_formed_reply_is_followed_exactly(request: AllocationRequest, dat
     steps = devices_to_allocate(request)
     try:
         call = next(steps)
-    except (AllocationError, StopIteration):
+    except AllocationError, StopIteration:
         return
     others = sorted(set(call.available) - set(call.must_include))
     count = call.size - len(call.must_include)

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 import msgspec
 
-T = TypeVar("T")
 
-
-def decode(text: bytes | bytearray | msgspec.Raw, into: type[T]) -> T:
+def decode[T](text: bytes | bytearray | msgspec.Raw, into: type[T]) -> T:
     """Decode the text as the given type; raise ``ValueError`` if it is invalid or nested too deeply."""
     try:
         return msgspec.json.decode(text, type=into)

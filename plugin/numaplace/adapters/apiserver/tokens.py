@@ -85,7 +85,7 @@ class Tokens:
             async with asyncio.timeout(REVIEW_SECONDS):
                 text = await self._client.request("POST", path, body={"spec": spec}, limit_bytes=1 << 16)
             status = decode(text, _Review).status
-        except (PeerError, TimeoutError, ValueError):
+        except PeerError, TimeoutError, ValueError:
             return None
         return status.user.username if AUDIENCE in status.audiences else ""
 

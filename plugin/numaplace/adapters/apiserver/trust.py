@@ -33,7 +33,7 @@ def contexts_like_go(
     for one in contexts:
         # A company's PKI may have issued the cluster's CA. Go needs no self-signed root above it.
         one.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-        # From Python 3.13, this flag requires extensions that many clusters' CAs lack.
+        # This flag requires extensions that many clusters' CAs lack.
         one.verify_flags &= ~ssl.VERIFY_X509_STRICT
         one.set_ciphers(_CIPHERS)
     return contexts

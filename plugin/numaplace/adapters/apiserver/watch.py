@@ -23,7 +23,7 @@ import math
 import time
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.objects import Change, Kind
@@ -69,9 +69,6 @@ PAGES = (500, 50, 5, 1)
 """The page sizes, in objects. If a response is too large, the next smaller size is used from then on."""
 
 MAX_PAGES = 5000
-
-T = TypeVar("T")
-T_contra = TypeVar("T_contra", contravariant=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,15 +122,15 @@ class Selection:
         return cls(f"/api/v1/namespaces/{namespace}/pods", {"labelSelector": selector})
 
 
-class Listing(Protocol[T_contra]):
+class Listing[T](Protocol):
     """Receives the pages of a list. ``take`` yields after each object; ``complete`` updates the store."""
 
-    def take(self, items: Iterable[T_contra], /) -> Generator[None, None, None]: ...
+    def take(self, items: Iterable[T], /) -> Generator[None]: ...
 
     def complete(self) -> None: ...
 
 
-class Store(Protocol[T]):
+class Store[T](Protocol):
     """Receives a watch's lists and events."""
 
     @property
@@ -152,7 +149,7 @@ class Lister:
         self._selection = selection
         self._size_index = 0
 
-    async def fill(self, store: Store[T], *, cached: bool) -> str:
+    async def fill[T](self, store: Store[T], *, cached: bool) -> str:
         """Replace the store's content, and return the list's version. Raises ``PeerError``."""
         while True:
             listing = store.listing()
@@ -169,7 +166,7 @@ class Lister:
                 listing.complete()
                 return version
 
-    async def _read(self, kind: Kind[T], listing: Listing[T], *, cached: bool) -> str:
+    async def _read[T](self, kind: Kind[T], listing: Listing[T], *, cached: bool) -> str:
         path, query = self._selection.path, {**self._selection.query, "limit": str(PAGES[self._size_index])}
         position = {"resourceVersion": "0"} if cached else {}
         tokens: set[int] = set()
@@ -187,7 +184,7 @@ class Lister:
         raise ValueError(f"more than {MAX_PAGES} pages")
 
 
-class Watch(Generic[T]):
+class Watch[T]:
     """Keeps ``store`` up to date. ``chance`` returns random numbers from 0 to 1, for jitter."""
 
     def __init__(

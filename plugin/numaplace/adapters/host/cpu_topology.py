@@ -70,7 +70,7 @@ def read_cpu_topology(sysfs: Path, *, procfs: Path | None = None) -> CpuTopology
             num_cores=sum(map(len, nodes.values())),
             num_sockets=len(set(_PHYSICAL_ID.findall(cpuinfo))) or _count_sockets(system / "cpu"),
         )
-    except (_InvalidSysfsError, InputError, ValueError):  # ValueError: a NUMA node id is too high for a mask
+    except _InvalidSysfsError, InputError, ValueError:  # ValueError: a NUMA node id is too high for a mask
         return None
 
 

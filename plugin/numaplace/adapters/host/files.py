@@ -17,7 +17,6 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial, wraps
 from pathlib import Path
-from typing import ParamSpec, TypeVar
 
 from numaplace.config.yamlfile.files import read_regular
 
@@ -39,9 +38,6 @@ _NOT_FOUND = frozenset(
 """The errors that prove that a file, link or attribute does not exist. After other errors, it may exist."""
 
 _errors: ContextVar[list[str] | None] = ContextVar("trouble", default=None)
-
-_P = ParamSpec("_P")
-_T = TypeVar("_T", bound=Hashable)
 
 
 class Reads:
@@ -69,9 +65,9 @@ def noting_reads() -> Iterator[Reads]:
         _reads.reset(token)
 
 
-def _recorded(read: Callable[_P, _T]) -> Callable[_P, _T]:
+def _recorded[**P, T: Hashable](read: Callable[P, T]) -> Callable[P, T]:
     @wraps(read)
-    def recording(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+    def recording(*args: P.args, **kwargs: P.kwargs) -> T:
         result = read(*args, **kwargs)
         if (reads := _reads.get()) is not None:
             # The result is part of the key, so that both results are kept if a file changes between two

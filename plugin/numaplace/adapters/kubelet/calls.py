@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Generator, Mapping
-from typing import TypeVar
 
 from google.protobuf.message import DecodeError, Message
 from grpc import aio
@@ -42,9 +41,6 @@ GIVE_BACK_SECONDS = 3.0
 
 _RETIRED_GRACE_SECONDS = 5.0
 
-_M = TypeVar("_M", bound=Message)
-_T = TypeVar("_T")
-
 
 class SocketCalls:
     """A client for the given ``methods`` of one gRPC ``service``. ``api`` is its name in error messages.
@@ -67,14 +63,14 @@ class SocketCalls:
         self._decoding = asyncio.Lock()
         self._largest_bytes = 0
 
-    async def call(
+    async def call[T](
         self,
         method: str,
         request: Message,
-        decode: Callable[[bytes], Generator[None, None, _T]],
+        decode: Callable[[bytes], Generator[None, None, T]],
         *,
         timeout_seconds: float,
-    ) -> _T:
+    ) -> T:
         """Return the decoded response. Every failure raises a ``PeerError``, whose ``code`` gives the cause.
 
         ``decode`` is a generator that yields wherever other tasks may run, so that a large response does not
@@ -126,7 +122,7 @@ class SocketCalls:
             task.add_done_callback(self._closing.discard)
 
 
-def parsed(message: _M, raw: bytes, *, what: str = "the kubelet's response") -> _M:
+def parsed[M: Message](message: M, raw: bytes, *, what: str = "the kubelet's response") -> M:
     """Parse the bytes into ``message``; raise ``PeerError`` if they are invalid or have too many fields."""
     if has_too_many_fields(raw, type(message)):
         raise too_large(f"more than {MAX_FIELDS} fields", what=what)

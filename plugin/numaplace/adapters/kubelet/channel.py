@@ -19,7 +19,7 @@ import os
 from collections.abc import AsyncIterator, Awaitable, Coroutine
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import grpc
@@ -40,8 +40,6 @@ _CLIENT: _Options = (
     ("grpc.min_reconnect_backoff_ms", 2000),
     ("grpc.max_reconnect_backoff_ms", 1000),
 )
-
-_T = TypeVar("_T")
 
 
 def unix_target(path: str | os.PathLike[str]) -> str:
@@ -91,8 +89,7 @@ async def stop_server(server: aio.Server, grace_seconds: float | None) -> None:
     """Stop a server, and give its pending calls ``grace_seconds`` to finish.
 
     If the calling task is cancelled meanwhile, the cancellation takes effect after the server has stopped.
-    This is needed because grpcio waits with Python 3.11's ``wait_for``, which loses a cancellation that
-    arrives just as the server stops. The cancelled task would then keep running.
+    If grpcio's stop were cancelled half-way, the pending calls would keep running.
     """
     await to_the_end(server.stop(grace_seconds))
 
@@ -118,7 +115,7 @@ async def serving(server: aio.Server) -> AsyncIterator[None]:
         await stop_server(server, None)
 
 
-async def response_of(call: Awaitable[_T], *, what: str) -> _T:
+async def response_of[T](call: Awaitable[T], *, what: str) -> T:
     """Await a gRPC call, and turn any failure into a ``PeerError`` with the name of the gRPC code.
 
     That includes two special cases of grpcio. If the call's channel is closed, it raises ``CancelledError``

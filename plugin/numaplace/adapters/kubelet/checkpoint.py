@@ -91,7 +91,7 @@ def read_checkpoint(directory: Path) -> WrittenDevices | None:
         for entry in _read(directory).pod_device_entries or ():
             key = (entry.pod_uid, entry.container_name)
             containers[key] = (*containers.get(key, ()), *_blocks(entry))
-    except (OSError, ValueError, RecursionError):
+    except OSError, ValueError, RecursionError:
         return None
     return containers
 
@@ -106,7 +106,7 @@ def registered_devices(directory: Path) -> dict[ResourceName, list[DeviceId]]:
             resource: msgspec.json.decode(ids, type=list[DeviceId] | None) or []
             for resource, ids in (_read(directory).registered_devices or {}).items()
         }
-    except (OSError, ValueError, RecursionError):
+    except OSError, ValueError, RecursionError:
         return {}
 
 

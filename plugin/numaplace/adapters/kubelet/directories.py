@@ -108,7 +108,7 @@ class DirectoryWatch:
             return
         try:
             watch = inotify.add_watch(directory, _MASK)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return
         except OSError as error:
             self._report_degraded(f"inotify on {directory}: {error.strerror or error}")

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import TypeVar
-
-_T = TypeVar("_T")
 
 
 class Signal:
@@ -26,7 +23,7 @@ class Signal:
         self._event = self._event or asyncio.Event()
         await self._event.wait()
 
-    async def until(self, condition: Callable[[], _T | None]) -> _T:
+    async def until[T](self, condition: Callable[[], T | None]) -> T:
         """Evaluate the condition now and after each wake-up, until it returns a value other than ``None``."""
         while (value := condition()) is None:
             await self.wait()

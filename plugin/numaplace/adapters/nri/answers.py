@@ -162,7 +162,7 @@ class Answers:
         self._observer.connected(self.runtime)
         return encode_updates(pb.SynchronizeResponse, self.repeated.with_due(updates))
 
-    def _collect_listed(self, request: pb.SynchronizeRequest) -> Generator[None, None, None]:
+    def _collect_listed(self, request: pb.SynchronizeRequest) -> Generator[None]:
         for pod in request.pods:
             self._pods.append(pod_of(pod))
             yield

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from numaplace.config.yamlfile.document import Items, Node, Section, is_null
 from numaplace.config.yamlfile.kinds import Kind
 from numaplace.config.yamlfile.readers import Leaf, ListOf, Reader, Refused, did_you_mean, refuse_kind
 from numaplace.util.errors import Problems
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -72,16 +69,16 @@ class Keys:
             self.problem(f'"{name}" is missing: expected {required}')
         return None
 
-    def value(self, name: str, kind: Kind[T], default: T) -> T:
+    def value[T](self, name: str, kind: Kind[T], default: T) -> T:
         """Return the value of a key, or the default if it is not set or is invalid."""
         node = self.take(name)
         return default if node is None else self.read(Leaf(kind), node, name=name, default=default)
 
-    def required(self, name: str, kind: Kind[T], default: T) -> T:
+    def required[T](self, name: str, kind: Kind[T], default: T) -> T:
         node = self.take(name, required=kind.allowed)
         return default if node is None else self.read(Leaf(kind), node, name=name, default=default)
 
-    def values(self, name: str, kind: Kind[T]) -> tuple[T, ...]:
+    def values[T](self, name: str, kind: Kind[T]) -> tuple[T, ...]:
         node = self.take(name)
         return () if node is None else self.read(ListOf(kind), node, name=name, default=())
 
@@ -92,7 +89,7 @@ class Keys:
             return {}
         return {key: opened.read(Leaf(kind), node, name=key, default="") for key, node in opened.rest()}
 
-    def read(self, reader: Reader, node: Node, *, name: str, default: T) -> T:
+    def read[T](self, reader: Reader, node: Node, *, name: str, default: T) -> T:
         """Parse a node with the reader. If it is invalid, add its problems and return the default."""
         try:
             return reader.read(node, key=self.path(name))  # type: ignore[return-value]

@@ -10,16 +10,13 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from numaplace.core.model.ranges import parse_range
 
-T = TypeVar("T")
-E = TypeVar("E", bound=str)
-
 
 @dataclass(frozen=True, slots=True)
-class Kind(Generic[T]):
+class Kind[T]:
     """A kind of value, such as a boolean or a path.
 
     - ``allowed`` describes the valid values, for messages.
@@ -103,7 +100,7 @@ CPU_LIST = Kind(
 )
 
 
-def choice(table: Iterable[E], *, also: Mapping[str, E] | None = None, note: str = "") -> Kind[E]:
+def choice[E: str](table: Iterable[E], *, also: Mapping[str, E] | None = None, note: str = "") -> Kind[E]:
     """Return a ``Kind`` that accepts the values in ``table``. ``also`` maps further spellings to values."""
     spellings: dict[str, E] = {str(member): member for member in table} | dict(also or {})
 

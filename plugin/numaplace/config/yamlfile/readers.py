@@ -6,13 +6,11 @@ import difflib
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, ClassVar, Protocol, TypeVar
+from typing import Any, ClassVar, Protocol
 
 from numaplace.config.yamlfile.document import Items, Node, Scalar, kind_name
 from numaplace.config.yamlfile.kinds import Kind
 from numaplace.util.errors import Problems
-
-T = TypeVar("T")
 
 MAX_SHOWN = 80
 IN_QUOTES = "; numbers and words such as off must be quoted"
@@ -66,7 +64,7 @@ def refuse_kind(node: Node, *, key: str, allowed: str) -> Refused:
     return Refused(f"{node.where}: {key}: expected {allowed}, got {kind_name(node)}")
 
 
-def parse_scalar(node: Node, *, key: str, kind: Kind[T]) -> T:
+def parse_scalar[T](node: Node, *, key: str, kind: Kind[T]) -> T:
     """Return the node's value; raises ``Refused``."""
     allowed = f"one of {kind.allowed}" if "enum" in kind.schema else kind.allowed
     if not isinstance(node, Scalar) or node.null:

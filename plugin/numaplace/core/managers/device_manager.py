@@ -50,7 +50,7 @@ class AllocateCall:
 
 
 Call = PreferredCall | AllocateCall
-Calls = Generator[Call, Sequence[DeviceId] | None, None]
+Calls = Generator[Call, Sequence[DeviceId] | None]
 """A generator of the kubelet's calls to the plugins.
 
 For a ``PreferredCall``, the driver sends the plugin's response back. For an ``AllocateCall``, it may send any

@@ -192,7 +192,7 @@ def devices_to_allocate(
 
 def _take_available(
     taking: _TakenDevices, available: frozenset[DeviceId], *, request: AllocationRequest, pick: PickOrder
-) -> Generator[PreferredCall, Sequence[DeviceId] | None, None]:
+) -> Generator[PreferredCall, Sequence[DeviceId] | None]:
     """Take the missing devices from ``available``. The caller has checked that enough are available."""
     split = filter_by_affinity(available, request.devices or {}, affinity=request.affinity)
     offered: frozenset[DeviceId] = split.aligned

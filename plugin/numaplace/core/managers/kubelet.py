@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from numaplace.core.managers.admission import HintProvider, Hints, Merge, Outcome, Scope, admit
 from numaplace.core.managers.device_hints import container_device_hints, pod_device_hints
@@ -26,10 +26,8 @@ Answer = Callable[[PreferredCall, Pod, Container], Sequence[DeviceId] | None]
 The real call names neither the pod nor the container, so a real plugin has to infer them.
 """
 
-S = TypeVar("S")
 
-
-class ResourcePolicy(Protocol[S]):
+class ResourcePolicy[S](Protocol):
     """The policy of the CPU or the memory manager. ``S`` is its immutable state."""
 
     def initial_state(self) -> S: ...
@@ -51,7 +49,7 @@ class RemovingProvider(HintProvider, Protocol):
     def remove(self, pod: PodUid, container: str) -> None: ...
 
 
-class StatefulProvider(Generic[S]):
+class StatefulProvider[S]:
     """A policy with its current state."""
 
     def __init__(self, policy: ResourcePolicy[S]) -> None:

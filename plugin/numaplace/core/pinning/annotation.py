@@ -45,7 +45,7 @@ def from_annotation(text: str) -> Holding | None:
         document = json.loads(text)
         cpus = _parse_cpus(document["cpus"])
         memory = tuple(map(_parse_block, document.get("memory", [])))
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         return None
     return Holding(cpus, memory, created=True, foreign=document.get("foreign") is True)
 

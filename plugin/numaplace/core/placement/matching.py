@@ -350,7 +350,7 @@ class Matcher:
                     joined.setdefault(before + more, []).extend(
                         _Way(
                             one.worth + other.worth,
-                            self._largest_gains(map(tuple.__add__, one.gains, other.gains)),
+                            self._largest_gains(map(tuple.__add__, one.gains, other.gains, strict=True)),
                             one.taken + other.taken,
                         )
                         for one in earlier[before]
@@ -393,13 +393,13 @@ class Matcher:
                     bonus[position] += award
             bonuses.append(bonus)
         return [
-            _Way(
-                way.worth + worth,
-                tuple([tuple(map(int.__add__, *both)) for both in zip(way.gains, bonuses, strict=True)]),
-                way.taken,
-            )
+            _Way(way.worth + worth, tuple(map(_with_bonus, way.gains, bonuses, strict=True)), way.taken)
             for way in ways
         ]
+
+
+def _with_bonus(gains: Sequence[int], bonus: Sequence[int]) -> tuple[int, ...]:
+    return tuple(map(int.__add__, gains, bonus, strict=True))
 
 
 def _total(way: _Way) -> int:
@@ -423,5 +423,5 @@ def _beats(one: _Way, other: _Way) -> bool:
     """Return whether ``one`` is at least as good as ``other``, for any number of followers from the area."""
     lead = one.worth - other.worth
     for mine, theirs in zip(one.gains, other.gains, strict=True):
-        lead += min(accumulate(map(sub, mine, theirs), initial=0))
+        lead += min(accumulate(map(sub, mine, theirs, strict=True), initial=0))
     return lead >= 0

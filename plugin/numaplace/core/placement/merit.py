@@ -25,7 +25,7 @@ Merit = Sequence[float | tuple[float, ...]]
 
 
 def is_as_good(merit: Merit, other: Merit) -> bool:
-    return all(map(ge, merit, other))
+    return all(map(ge, merit, other, strict=True))
 
 
 def merit_of_set(ids: Sequence[DeviceId], index: DeviceIndex, located: Located) -> Merit:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName
@@ -109,10 +108,7 @@ class _Sums:
         return Totals(dict(self._frozen), frozenset(self._cpus), dict(self._memory))
 
 
-_K = TypeVar("_K")
-
-
-def _count(counts: dict[_K, int], keys: Iterable[_K], amount: int) -> None:
+def _count[K](counts: dict[K, int], keys: Iterable[K], amount: int) -> None:
     for key in keys:
         if after := counts.get(key, 0) + amount:
             counts[key] = after
@@ -200,8 +196,8 @@ class ContributionCache:
         return tally
 
 
-def _recounted(
-    tally: Tally, before: frozenset[_K], now: frozenset[_K], *, masks: Mapping[_K, int]
+def _recounted[K](
+    tally: Tally, before: frozenset[K], now: frozenset[K], *, masks: Mapping[K, int]
 ) -> dict[int, int]:
     """Return the number of devices or CPUs that are in use ``now``, for each NUMA mask.
 

@@ -40,9 +40,9 @@ def first_by_superset(levels: Sequence[Sequence[Term]], *, nodes: Sequence[int])
         # intersection empty.
         padded = [*terms, Term(0, 0, 0)]
         picked = [padded[index] for index in firsts]
-        common = list(map(and_, common, (term.key for term in picked)))
-        points = list(map(add, points, (term.points for term in picked)))
-        weights = list(map(add, weights, (term.weight for term in picked)))
+        common = list(map(and_, common, (term.key for term in picked), strict=True))
+        points = list(map(add, points, (term.points for term in picked), strict=True))
+        weights = list(map(add, weights, (term.weight for term in picked), strict=True))
     is_reachable = [mask == met for mask, met in zip(masks, common, strict=True)]
     if any(met & mask == mask != met for mask, met in zip(masks, common, strict=True)):
         is_reachable = [count > 0 for count in _combinations_of(levels, index_of)]
@@ -77,7 +77,7 @@ def _combinations_of(levels: Sequence[Sequence[Term]], index_of: dict[int, int])
         counts = [0] * len(index_of)
         for term in terms:
             counts[index_of[term.key]] += 1
-        containing = list(map(mul, containing, _over_supersets(counts, add)))
+        containing = list(map(mul, containing, _over_supersets(counts, add), strict=True))
     return _over_supersets(containing, sub)
 
 
@@ -97,6 +97,6 @@ def _over_supersets(values: list[int], fold: Callable[[int, int], int]) -> list[
         else:
             pairs = [(slice(at, at + step), slice(at + step, at + stride)) for at in range(0, size, stride)]
         for without, having in pairs:
-            values[without] = list(map(fold, values[without], values[having]))
+            values[without] = list(map(fold, values[without], values[having], strict=True))
         step = stride
     return values

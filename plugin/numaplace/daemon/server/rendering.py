@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 PAUSE_FACTOR: Final = 9.0
 """Each rendering is followed by a pause of this many times its duration.
@@ -15,22 +15,20 @@ Rendering one endpoint thus takes at most a tenth of the time, unless the pause 
 
 LONGEST_PAUSE_SECONDS: Final = 1.0
 
-_T = TypeVar("_T")
 
-
-class Rendering(Generic[_T]):
+class Rendering[T]:
     """Lets concurrent callers share one call of ``render``. That function must not raise.
 
     Each caller of ``next`` gets a result whose rendering began after its call, so no result is stale.
     """
 
-    def __init__(self, render: Callable[[], Awaitable[_T]]) -> None:
+    def __init__(self, render: Callable[[], Awaitable[T]]) -> None:
         self._render = render
-        self._pending: asyncio.Task[_T] | None = None
-        self._last: asyncio.Task[_T] | None = None
+        self._pending: asyncio.Task[T] | None = None
+        self._last: asyncio.Task[T] | None = None
         self._pause_until = 0.0
 
-    async def next(self) -> _T:
+    async def next(self) -> T:
         if self._pending is None:
             self._pending = asyncio.create_task(self._run(self._last), name="page")
         # A client that disconnects must not cancel the rendering for the others.
@@ -41,7 +39,7 @@ class Rendering(Generic[_T]):
             if task is not None:
                 task.cancel()
 
-    async def _run(self, before: asyncio.Task[_T] | None) -> _T:
+    async def _run(self, before: asyncio.Task[T] | None) -> T:
         if before is not None:
             await asyncio.wait({before})
         clock = asyncio.get_running_loop().time

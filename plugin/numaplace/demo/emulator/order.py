@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable, Sequence
-from typing import TypeVar
 
 from numaplace.core.model.names import DeviceId
-
-T = TypeVar("T")
 
 
 class MapOrder:
@@ -21,7 +18,7 @@ class MapOrder:
         # Python's own set order differs from process to process.
         return self.walk(sorted(ids))
 
-    def walk(self, items: Iterable[T]) -> list[T]:
+    def walk[T](self, items: Iterable[T]) -> list[T]:
         walked = list(items)
         self._random.shuffle(walked)
         return walked

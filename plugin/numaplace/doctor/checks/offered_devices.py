@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from typing import TypeVar
 
 from numaplace.adapters.host.hardware_ids import by_hardware, cards_of_shares
 from numaplace.adapters.kubelet.sockets import socket_prefix
@@ -16,7 +15,6 @@ from numaplace.doctor.findings import Finding
 _ONE_NAME = "stop the other plugin on this node, or remove this entry from resources and keep that plugin"
 
 _Ids = Mapping[ResourceName, set[DeviceId]]
-_Key = TypeVar("_Key")
 
 
 def offered_devices(facts: Facts) -> Iterator[Finding]:
@@ -151,9 +149,9 @@ def _under_another_name(
     )
 
 
-def _grouped(ids: Iterable[DeviceId], key_of: Mapping[DeviceId, _Key]) -> dict[_Key, list[DeviceId]]:
+def _grouped[Key](ids: Iterable[DeviceId], key_of: Mapping[DeviceId, Key]) -> dict[Key, list[DeviceId]]:
     """Group the ids by their key, and omit those that have none."""
-    groups: dict[_Key, list[DeviceId]] = {}
+    groups: dict[Key, list[DeviceId]] = {}
     for id_ in ids:
         if id_ in key_of:
             groups.setdefault(key_of[id_], []).append(id_)

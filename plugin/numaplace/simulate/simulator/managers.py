@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from numaplace.core.managers.admission import Merge, merge_of
 from numaplace.core.managers.cpu.policy import CpuPolicy, NoneCpuPolicy
@@ -25,8 +24,6 @@ from numaplace.simulate.simulator.machine import (
     reserved_memory_bytes,
 )
 from numaplace.util.errors import InputError, ScenarioError
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +117,7 @@ class _Problems:
         self.found: list[str] = []
         self._places = settings.places
 
-    def attempt(self, key: str, make: Callable[[], T], default: T) -> T:
+    def attempt[T](self, key: str, make: Callable[[], T], default: T) -> T:
         try:
             return make()
         except InputError as error:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Generator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.devices import PreferredCall
@@ -29,8 +29,6 @@ from numaplace.simulate.simulator.node import SimulatedNode
 
 Placements = Mapping[tuple[str, ResourceName], Placement]
 """The devices chosen during one admission, with the reasons, by container and resource, in call order."""
-
-_T = TypeVar("_T")
 
 
 class PreferredPlugin:
@@ -117,7 +115,7 @@ class PreferredPlugin:
                 name: replace(located, bridges=located.bridges.learned(gpus, sets)),
             }
 
-    def _with_vendors(self, steps: Generator[PreferredCall, Any, _T]) -> _T:
+    def _with_vendors[T](self, steps: Generator[PreferredCall, Any, T]) -> T:
         """Make each call to a vendor plugin that ``steps`` yields, and return the generator's result.
 
         If a resource's plugin has no preference, the generator is sent ``None``.
@@ -128,7 +126,7 @@ class PreferredPlugin:
                 plugin = self._vendors.get(call.resource)
                 call = steps.send(plugin(call) if plugin else None)
         except StopIteration as done:
-            result: _T = done.value
+            result: T = done.value
             return result
 
     def _resource(self, node: SimulatedNode, name: ResourceName) -> Resource:

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import TypeVar
 from xml.etree.ElementTree import Element
 
 from numaplace.config.yamlfile.kinds import Kind
 from numaplace.config.yamlfile.names import MAX_CPU
 from numaplace.simulate.topology.hardware import invalid
-
-T = TypeVar("T")
 
 _WORD_BITS = 32
 _WORD = re.compile(r"(?:0x)?([0-9a-f]{0,8})")
@@ -40,7 +37,7 @@ def _parse_mask(text: str) -> frozenset[int]:
 MASK = Kind(f"a hexadecimal mask of at most {MAX_CPU + 1} bits, such as 0000ffff,ffffffff", _parse_mask)
 
 
-def attribute(element: Element, name: str, kind: Kind[T], *, source: str, default: str = "") -> T:
+def attribute[T](element: Element, name: str, kind: Kind[T], *, source: str, default: str = "") -> T:
     """Return an attribute's value, parsed as ``kind``. Raises ``TopologyError`` if the value is invalid.
 
     If the attribute is missing, the text ``default`` is parsed instead.

@@ -164,7 +164,7 @@ async def test_no_pod_gets_worse_devices_than_from_the_plugin_alone(relay, plugi
                 # Where two divisions of the GPUs tie, the kubelet's random order decides the pod's links.
                 for _ in range(20 if devices is GPUS else 1):
                     alone = await twin.would_give(size)
-                    if all(map(ge, quality(relayed, busy), quality(alone, busy))):
+                    if all(map(ge, quality(relayed, busy), quality(alone, busy), strict=True)):
                         break
                 else:
                     pytest.fail(f"{relayed} instead of {alone}, beside {running}")

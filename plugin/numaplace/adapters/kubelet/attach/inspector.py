@@ -161,6 +161,6 @@ async def _is_device_plugin(socket: Path) -> bool:
     try:
         async with patient_timeout(UNKNOWN_SOCKET_SECONDS):
             await check_plugin_responds(socket, timeout_seconds=CALL_SECONDS)
-    except (PeerError, OSError):
+    except PeerError, OSError:
         return False
     return True

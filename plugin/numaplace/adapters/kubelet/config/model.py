@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.kubelet.config.read import KubeletSettings
@@ -42,8 +41,6 @@ The managers try every set of NUMA nodes, so each further NUMA node doubles the 
 kubelet has to wait during that time. By default, a kubelet aligns on at most 8 NUMA nodes
 (``max-allowable-numa-nodes``).
 """
-
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +115,7 @@ def steering_node(
     )
 
 
-def _attempt(make: Callable[[], _T], problems: list[str]) -> _T | None:
+def _attempt[T](make: Callable[[], T], problems: list[str]) -> T | None:
     try:
         return make()
     except InputError as error:
@@ -126,7 +123,7 @@ def _attempt(make: Callable[[], _T], problems: list[str]) -> _T | None:
         return None
 
 
-def _parse_name(kind: Callable[[str], _T], key: str, name: str) -> _T:
+def _parse_name[T](kind: Callable[[str], T], key: str, name: str) -> T:
     try:
         return kind(name)
     except ValueError:

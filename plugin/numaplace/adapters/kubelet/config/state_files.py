@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -81,9 +80,6 @@ class _MemoryState(_State, rename="camel"):
     machine_state: dict[int, _Node] | None = None
     entries: dict[str, dict[str, list[_Block]]] | None = None
     pod_entries: dict[str, object] | None = None
-
-
-_S = TypeVar("_S", bound=_State)
 
 
 def read_state_files(directory: Path, *, host_root: Path) -> StateFiles:
@@ -201,7 +197,7 @@ def _assignment_mismatches(
             yield f"its assignments do not add up to its totals of NUMA node {id_}"
 
 
-def _decode(content: bytes, type_: type[_S], *, policy: str) -> _S:
+def _decode[S: _State](content: bytes, type_: type[S], *, policy: str) -> S:
     """Return the state; raise ``ValueError`` if it is corrupt or was written under another policy."""
     try:
         envelope = msgspec.json.decode(content, type=_Envelope)

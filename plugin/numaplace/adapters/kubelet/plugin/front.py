@@ -241,6 +241,6 @@ class FrontRegistration:
             return False
         try:
             await self._kubelet.connect_and_disconnect()
-        except (PeerError, OSError):
+        except PeerError, OSError:
             return False
         return True

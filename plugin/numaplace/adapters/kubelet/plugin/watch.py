@@ -12,7 +12,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from grpc import aio
 
@@ -21,8 +20,6 @@ from numaplace.adapters.kubelet.constants import CHECKPOINT, KUBELET_SOCKET
 from numaplace.adapters.kubelet.directories import DirectoryWatch
 from numaplace.adapters.kubelet.signals import Signal
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
-
-_T = TypeVar("_T")
 
 _TEMPORARY_PREFIX = "."
 """The kubelet writes each checkpoint to a temporary file with this prefix, and then renames the file.
@@ -70,9 +67,9 @@ class SocketWatch:
         """Make all waiting tasks check their conditions again."""
         self._changed.notify()
 
-    async def until(
-        self, condition: Callable[[], _T | None], *, due: Callable[[], bool] = lambda: True
-    ) -> _T:
+    async def until[T](
+        self, condition: Callable[[], T | None], *, due: Callable[[], bool] = lambda: True
+    ) -> T:
         """Wait until ``condition`` returns a value other than ``None``, and return that value.
 
         The condition is checked at once, and after each change. While ``due`` returns true, it is also

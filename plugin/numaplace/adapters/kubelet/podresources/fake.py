@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from google.protobuf import json_format
 from google.protobuf.message import Message
@@ -17,8 +16,6 @@ from numaplace.adapters.kubelet.api import podresources_pb2 as pb
 from numaplace.adapters.kubelet.podresources.convert import AllocatableDecoder, ListDecoder
 from numaplace.core.model.podresources import Allocatable, PodUse
 from numaplace.util.errors import PeerError
-
-_M = TypeVar("_M", bound=Message)
 
 
 class FakePodResources:
@@ -46,7 +43,7 @@ class FakePodResources:
         message = self._read(method, "list.json", pb.ListPodResourcesResponse())
         return self._decoder.decode(message.SerializeToString(deterministic=True))
 
-    def _read(self, method: str, name: str, message: _M) -> _M:
+    def _read[M: Message](self, method: str, name: str, message: M) -> M:
         path = self._directory / name
         try:
             json_format.Parse(path.read_bytes(), message)

@@ -51,7 +51,9 @@ class Destinations:
         for node, slots in self._slots(group):
             nodes.append(node.name)
             total += slots
-            taken = list(map(max, taken, self._taken(group.replica, rivals, node=node, slots=slots)))
+            taken = list(
+                map(max, taken, self._taken(group.replica, rivals, node=node, slots=slots), strict=True)
+            )
             if total - sum(taken) >= len(group.pods):
                 return tuple(nodes)
         return ()

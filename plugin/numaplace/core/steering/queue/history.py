@@ -12,13 +12,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from math import inf
-from typing import TypeVar
 
 from numaplace.core.model.names import PodKey, ResourceName
 from numaplace.core.model.pod import Pod, PodUid
-
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 MAX_RECORDS = 1024
 LATE_SECONDS = 60.0
@@ -57,7 +53,7 @@ class History:
         return now < self.gone_until.get(resource, -inf)
 
 
-def _updated(records: Mapping[_K, _V], changes: Mapping[_K, _V]) -> Mapping[_K, _V]:
+def _updated[K, V](records: Mapping[K, V], changes: Mapping[K, V]) -> Mapping[K, V]:
     updated = dict(records)
     for key, value in changes.items():
         updated.pop(key, None)  # The key becomes the newest.

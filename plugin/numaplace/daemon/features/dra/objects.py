@@ -6,7 +6,7 @@ import re
 from array import array
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 from urllib.parse import quote
 
 import msgspec
@@ -257,7 +257,7 @@ def _read_device(device: _Device, driver: str, pool: str) -> SliceDevice:
 
     return SliceDevice(
         (driver, pool, device.name),
-        array("q", map(_digest, attributes, attributes.values())),
+        array("q", map(_digest, attributes, attributes.values(), strict=True)),
         values(_ADDRESSES),
         values(_NUMA_NODES),
         device.consumes_counters[0].counter_set if device.consumes_counters else "",
@@ -341,10 +341,7 @@ class _Stored(Protocol):
     def size_bytes(self) -> int: ...
 
 
-T = TypeVar("T", bound=_Stored)
-
-
-class ObjectStore(Generic[T]):
+class ObjectStore[T: _Stored]:
     """Stores cluster-scoped objects by name for a ``Watch``.
 
     Calls ``on_change`` after each list and event.
@@ -376,12 +373,12 @@ class ObjectStore(Generic[T]):
         self._on_change()
 
 
-class _Listing(Generic[T]):
+class _Listing[T: _Stored]:
     def __init__(self, store: ObjectStore[T]) -> None:
         self._store = store
         self._next = ObjectStore(store.kind, store.share, lambda: None)
 
-    def take(self, items: Iterable[T]) -> Generator[None, None, None]:
+    def take(self, items: Iterable[T]) -> Generator[None]:
         for item in items:
             self._next.apply(Change(item=item))
             yield

@@ -14,7 +14,6 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from numaplace.adapters.host.classify import classify
 from numaplace.adapters.host.places import topology_file_problems
@@ -38,7 +37,6 @@ LIMIT_SECONDS = 5.0
 A lookup normally needs only milliseconds of CPU time.
 """
 
-_T = TypeVar("_T")
 
 Descriptions = Mapping[ResourceName, Mapping[DeviceId, tuple[int, DeviceKind]]]
 """The NUMA mask and the reported kind of each device, by resource. Health is irrelevant here."""
@@ -114,7 +112,7 @@ class PairsFeature(Feature):
         self._known = described
         self._node_state.with_places(located)
 
-    async def _look_up(self, read: Callable[[], _T]) -> _T:
+    async def _look_up[T](self, read: Callable[[], T]) -> T:
         warn = partial(self._log.warning, "PCI paths cannot be read; devices are not paired", will_retry=True)
         return await in_thread_until_done(read, name="places", late_seconds=LIMIT_SECONDS, on_late=warn)
 

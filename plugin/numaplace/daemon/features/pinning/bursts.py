@@ -32,7 +32,7 @@ from numaplace.util.errors import PodRefusedError
 
 def reserving_for_pending(
     holdings: Holdings, specs: Specs, *, listed: Collection[PodKey], deadline: Deadline
-) -> Generator[None, None, None]:
+) -> Generator[None]:
     """Reserve CPUs for the admitted pods that will get exclusive ones, and have no holding yet.
 
     This yields after each plan. A pod that misses the deadline is planned for the next shared container.

@@ -15,7 +15,6 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.signals import Signal
@@ -35,8 +34,6 @@ from numaplace.util.waiting import until_set
 
 SHORT_STREAM_SECONDS = 1.0
 """If a stream ends sooner than this, the next connection waits for a back-off."""
-
-_T = TypeVar("_T")
 
 
 class RelayedResource:
@@ -279,7 +276,7 @@ class RelayedResource:
             vendors = [*self._replaced, *([self._current] if self._current else [])]
             await asyncio.gather(*(vendor.close() for vendor in vendors))
 
-    async def call(self, ids: Collection[DeviceId], call: Call[_T], *, admission: bool) -> _T:
+    async def call[T](self, ids: Collection[DeviceId], call: Call[T], *, admission: bool) -> T:
         """Forward a call about the devices ``ids`` to the plugin.
 
         ``admission`` is true if the kubelet's main loop waits for the response. Such a call waits only

@@ -9,7 +9,6 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterator
 from enum import Enum
 from pathlib import Path
-from typing import TypeVar
 
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.memory import Recalled
@@ -31,8 +30,6 @@ MAX_TROUBLES = 256
 MAX_NAME = 100
 MAX_ERROR = 300
 AGAIN = "a vendor's device plugin responds again"
-
-_T = TypeVar("_T")
 
 
 class VendorProblem(Enum):
@@ -242,7 +239,7 @@ class RelayReport:
         if self._may_log():
             self._log.info("not attached to a device plugin", resource=resource, code=code, reason=reason)
 
-    async def choice(self, resource: ResourceName, vendor: Vendor, call: Awaitable[_T]) -> _T:
+    async def choice[T](self, resource: ResourceName, vendor: Vendor, call: Awaitable[T]) -> T:
         """Await a GetPreferredAllocation call to the plugin.
 
         A late or failed call is reported as a problem until the plugin responds in time again.

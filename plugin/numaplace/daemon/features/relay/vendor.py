@@ -12,7 +12,6 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api.pluginregistration_pb2 import PluginInfo
@@ -34,9 +33,8 @@ LISTS_AT_ONCE = 50
 
 _CONNECTION_LOST = frozenset({"UNAVAILABLE", "CANCELLED"})
 _NO_RESPONSE = frozenset({"UNAVAILABLE", "CANCELLED", "DEADLINE_EXCEEDED"})
-_T = TypeVar("_T")
 
-Call = Callable[[VendorConnection], Awaitable[_T]]
+type Call[T] = Callable[[VendorConnection], Awaitable[T]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,7 +181,7 @@ class Vendor:
         if self._connection is not None:
             await self._connection.close()
 
-    async def call(self, call: Call[_T]) -> _T:
+    async def call[T](self, call: Call[T]) -> T:
         """Make a call that a pod waits for, and return its response.
 
         While a call is slow, numaplace *probes* the plugin by calling GetDevicePluginOptions. The slow call
@@ -340,7 +338,7 @@ class Vendor:
         self._changed.notify()
         self._on_change(self)
 
-    def _start(self, run: Awaitable[_T]) -> asyncio.Task[_T]:
+    def _start[T](self, run: Awaitable[T]) -> asyncio.Task[T]:
         task = asyncio.ensure_future(run)
         self._tasks.add(task)
         task.add_done_callback(self._finished)

@@ -11,7 +11,6 @@ import math
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.sockets import SocketIdentity
@@ -24,8 +23,6 @@ from numaplace.daemon.resources.front import Front
 
 LAST_CHOICE_SECONDS = 2.0
 """How long calls still wait for the plugin's preference after numaplace has begun to detach."""
-
-_T = TypeVar("_T")
 
 
 class AttachedPlugin:
@@ -90,7 +87,7 @@ class AttachedPlugin:
             self.vendor.put(devices)
         return changed
 
-    async def call(self, ids: Collection[DeviceId], call: Call[_T], *, admission: bool) -> _T:
+    async def call[T](self, ids: Collection[DeviceId], call: Call[T], *, admission: bool) -> T:
         """Forward a call at once. The ids come from this plugin's own list, so it already knows them."""
         del ids
         if admission:

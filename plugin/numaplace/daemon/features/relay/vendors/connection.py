@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TypeVar, cast
+from typing import cast
 
 from google.protobuf.message import Message
 from grpc import ChannelConnectivity, aio
@@ -31,8 +31,6 @@ A list that is smaller than this, but exceeds the kubelet's limit, is received a
 
 _SERVICE = "/v1beta1.DevicePlugin/"
 _CALLS = ("GetDevicePluginOptions", "Allocate", "PreStartContainer", "GetPreferredAllocation")
-
-_M = TypeVar("_M", bound=Message)
 
 
 class VendorConnection:
@@ -120,7 +118,9 @@ class VendorConnection:
             return []
         return cast(list[DeviceId], list(response.container_responses[0].deviceIDs))
 
-    async def _call(self, method: str, request: Message, response: _M, *, timeout_seconds: float) -> _M:
+    async def _call[M: Message](
+        self, method: str, request: Message, response: M, *, timeout_seconds: float
+    ) -> M:
         """Return the response.
 
         Raises ``PeerError`` if the call fails, or if the kubelet would reject the response.

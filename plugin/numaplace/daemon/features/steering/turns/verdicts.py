@@ -126,7 +126,7 @@ class Verdicts:
                 await self._context.lists.live(timeout_seconds=wait_seconds)
                 state = planner.listed_state()
                 turn = await planner.plan(pod, state, until_seconds=until_seconds)
-        except (PeerError, TimeoutError):
+        except PeerError, TimeoutError:
             return m.Verdict(Turn(refusal=NO_PREDICTION))
         return m.Verdict(replace(turn, steps=()), planner.denial(pod, turn))
 
