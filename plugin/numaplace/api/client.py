@@ -7,6 +7,7 @@ from urllib.parse import quote, urlsplit
 
 from numaplace.api.codec import Endpoint, decode
 from numaplace.util.errors import InputError, PeerError
+lazy from numaplace.adapters.apiserver.connection import fetch
 
 MAX_BYTES = 8 << 20
 TIMEOUT_SECONDS = 3.0
@@ -42,8 +43,6 @@ class DaemonClient:
 
     async def request(self, path: str) -> tuple[int, bytes]:
         """Return the status and the body. Raises ``PeerError`` if no complete response arrives."""
-        from numaplace.adapters.apiserver.connection import fetch
-
         return await fetch(self._base + path, limit_bytes=MAX_BYTES, timeout_seconds=self._timeout_seconds)
 
     async def get(self, path: str) -> bytes:

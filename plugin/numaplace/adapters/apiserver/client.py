@@ -17,18 +17,17 @@ import importlib
 import sys
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from aiohttp import ClientResponse
 
 from numaplace.adapters.apiserver.credentials import CREDENTIALS, Credentials
 from numaplace.adapters.apiserver.responses import Limits, StatusError
 from numaplace.util.errors import PeerError
 from numaplace.util.recent import Recent
 from numaplace.util.threads import in_thread
-
-if TYPE_CHECKING:
-    from aiohttp import ClientResponse
-
-    from numaplace.adapters.apiserver.library import Session
+lazy from numaplace.adapters.apiserver.connection import Lines, failures, read_body
+lazy from numaplace.adapters.apiserver.library import Session
 
 JSON: Final = "application/json"
 MERGE_PATCH: Final = "application/merge-patch+json"
@@ -81,8 +80,6 @@ class ApiClient:
         response.
         """
         await self._import()
-        from numaplace.adapters.apiserver.connection import failures, read_body
-
         with failures():
             async with asyncio.timeout(self._limits.request_seconds):
                 session, response = await self._send(
@@ -99,8 +96,6 @@ class ApiClient:
     ) -> AsyncIterator[AsyncIterator[bytes]]:
         """Provide the lines of a streamed response, until it ends or is silent for ``silence_seconds``."""
         await self._import()
-        from numaplace.adapters.apiserver.connection import Lines, failures
-
         with failures():
             async with asyncio.timeout(self._limits.request_seconds):
                 session, response = await self._send("GET", path, query)
@@ -172,8 +167,6 @@ class ApiClient:
             return self._session
 
     def _new_session(self) -> Session:
-        from numaplace.adapters.apiserver.library import Session
-
         configuration = self._credentials.configuration()
         with self._credentials.failures():
             return Session(configuration, user_agent=self._user_agent, limits=self._limits)

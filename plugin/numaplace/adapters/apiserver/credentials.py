@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from numaplace.util.errors import InputError, PeerError
+lazy from numaplace.adapters.apiserver.library import from_kubeconfig, in_cluster
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 HOST_ENV, PORT_ENV, KUBECONFIG_ENV = "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT", "KUBECONFIG"
@@ -126,8 +127,6 @@ class _PodCredentials(_FileCredentials):
         self._directory = directory
 
     def _read(self) -> tuple[Any, float]:
-        from numaplace.adapters.apiserver.library import in_cluster
-
         return _checked(in_cluster(self.server, self._directory)), 0.0
 
 
@@ -137,8 +136,6 @@ class _KubeconfigCredentials(_FileCredentials):
         self._files = files
 
     def _read(self) -> tuple[Any, float]:
-        from numaplace.adapters.apiserver.library import from_kubeconfig
-
         configuration, until = from_kubeconfig(self._files)
         return _checked(configuration), until
 

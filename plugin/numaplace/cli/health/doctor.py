@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from numaplace.adapters.kubelet.config.read import USUAL_FILE
 from numaplace.cli.console import Console, add_config_option, add_output_option, command_parser
@@ -23,10 +22,11 @@ from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import is_ok
 from numaplace.util.errors import InputError
 
-# The modules that examine the node need Linux, so they are imported inside the functions that use them. This
-# module must also load on other systems, because ``simulate`` imports ``add_kubelet_option`` from it.
-if TYPE_CHECKING:
-    from numaplace.doctor.collect import ProbeOptions
+# The modules that examine the node need Linux. This module must also load on other systems, because
+# ``simulate`` imports ``add_kubelet_option`` from it.
+lazy from numaplace.daemon.resources.sources import source_of
+lazy from numaplace.doctor.collect import ProbeOptions, collect
+lazy from numaplace.simulate.rebalancing import doubtful_balance
 
 MAX_OBJECTS_BYTES = 8 << 20
 """The size limit of the input of ``--cluster-objects``. The objects of 5,000 nodes take about 1 MiB.
@@ -77,8 +77,6 @@ def add_kubelet_option(command: ArgumentParser | _ArgumentGroup) -> None:
 
 def main(argv: Sequence[str], console: Console) -> int:
     """Print the findings, and return the exit code. Raises ``InputError`` for an invalid configuration."""
-    from numaplace.doctor.collect import collect
-
     arguments = parser().parse_args(argv)
     loaded = load_config(console.config_file(arguments.config), env=console.env, flags={})
     objects = _read_objects() if arguments.cluster_objects else None
@@ -102,9 +100,6 @@ def _balance(facts: Facts) -> Balance | None:
     state = facts.daemon.state if facts.daemon else None
     if state is None or state.spreading is None:
         return None
-    # Only a node under the goal ``spread`` pays for the simulator's memory.
-    from numaplace.simulate.rebalancing import doubtful_balance
-
     until_seconds = time.monotonic() + REPLAY_SECONDS
     with suppress(ValueError, InputError):
         if view := state.view():
@@ -122,9 +117,6 @@ def _read_objects() -> ClusterObjects:
 
 def probe_options_of(loaded: Loaded, *, file: Path | None, directory: Path | None) -> ProbeOptions:
     """Return the options for examining the node. Raises ``InputError`` for invalid selectors."""
-    from numaplace.daemon.resources.sources import source_of
-    from numaplace.doctor.collect import ProbeOptions
-
     config = loaded.config
     return ProbeOptions(
         config=config,

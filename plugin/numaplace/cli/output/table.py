@@ -8,12 +8,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from itertools import islice
-from typing import TYPE_CHECKING
+
+# The daemon prints no tables.
+lazy from tabulate import tabulate
 
 from numaplace.core.model.names import CPU, MEMORY, ResourceName, is_memory
-
-if TYPE_CHECKING:
-    from numaplace.core.model.podresources import MemoryBlock
+lazy from numaplace.core.model.podresources import MemoryBlock
 
 NOTHING = "-"
 _RESET = "\x1b[0m"
@@ -152,9 +152,6 @@ def _fitted(headings: Sequence[str], cells: Sequence[Sequence[str]], width: int)
 def _laid_out(
     headings: Sequence[str], cells: Sequence[Sequence[str]], *, right: Sequence[str], colour: bool
 ) -> str:
-    # Imported here, because the daemon prints no tables.
-    from tabulate import tabulate
-
     text = tabulate(
         cells,
         headers=[paint(heading, BOLD, colour=colour) for heading in headings],

@@ -18,6 +18,18 @@ from numaplace.cli.output.table import WIDTH, tables_fit
 from numaplace.util.errors import InputError
 from numaplace.util.manual import with_installed_paths
 
+# Shell completion imports the module of every command, and should not load the emulator's gRPC.
+lazy from numaplace.cli.simulation.demo_output import (
+    INTRODUCTION,
+    conclusion,
+    first_decision,
+    picture,
+    run_document,
+    run_table,
+)
+lazy from numaplace.demo.run import run_demo
+lazy from numaplace.demo.story import GOALS, PACK, SETTINGS
+
 
 def parser() -> ArgumentParser:
     command = command_parser(
@@ -48,19 +60,6 @@ def main(argv: Sequence[str], console: Console) -> int:
 
 
 async def _demo(console: Console, output: str, *, verbose: bool) -> int:
-    # These modules are imported here, because the kubelet emulator needs gRPC. Shell completion imports the
-    # module of every command, and should not have to load gRPC.
-    from numaplace.cli.simulation.demo_output import (
-        INTRODUCTION,
-        conclusion,
-        first_decision,
-        picture,
-        run_document,
-        run_table,
-    )
-    from numaplace.demo.run import run_demo
-    from numaplace.demo.story import GOALS, PACK, SETTINGS
-
     for_people = output == "table"
     if for_people:
         console.say(INTRODUCTION)

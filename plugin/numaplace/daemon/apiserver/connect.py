@@ -9,7 +9,6 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import TYPE_CHECKING
 
 from numaplace import __version__
 from numaplace.adapters.apiserver.credentials import NODE_NAME_ENV, find_credentials
@@ -19,8 +18,10 @@ from numaplace.util.errors import InputError
 from numaplace.util.heap import importing
 from numaplace.util.logs import EventLog
 
-if TYPE_CHECKING:
-    from numaplace.daemon.apiserver.cluster import Cluster
+# These take no memory in a daemon without an API server.
+lazy from numaplace.adapters.apiserver.client import ApiClient
+lazy from numaplace.adapters.apiserver.peers import Peers
+lazy from numaplace.daemon.apiserver.cluster import Cluster
 
 REGISTRATION_SECONDS = 1.0
 """The API client is imported after the resources have registered with the kubelet, or after this time."""
@@ -44,11 +45,6 @@ def connect_cluster(
         write = log.warning if config.enabled is ClusterMode.ON else log.info
         write("the API server is not used", reason=str(error))
         return None
-    # These modules are imported here, so that they take no memory in a daemon without an API server.
-    from numaplace.adapters.apiserver.client import ApiClient
-    from numaplace.adapters.apiserver.peers import Peers
-    from numaplace.daemon.apiserver.cluster import Cluster
-
     client = ApiClient(
         credentials, user_agent=f"numaplace/{__version__}", importing=partial(_importing, registered)
     )

@@ -15,7 +15,6 @@ import re
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from numaplace.adapters.kubelet.channel import to_the_end
 from numaplace.adapters.kubelet.plugin.registration import Registrar
@@ -33,8 +32,9 @@ from numaplace.util.errors import PeerError
 from numaplace.util.problem_log import ProblemLog
 from numaplace.util.supervise import end_tasks, supervise
 
-if TYPE_CHECKING:
-    from numaplace.adapters.kubelet.plugin.front import FrontRegistration
+# A daemon that never attaches needs neither.
+lazy from numaplace.adapters.kubelet.attach.way_back import sparing_returned_plugin
+lazy from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 
 ORDER_WAIT_SECONDS = 5.0
 """How long a resource waits at most for other resources, before its first scan and before it registers.
@@ -279,9 +279,6 @@ class RunningResource:
         Cancelling this task takes effect only after the front has left, so the caller must also call
         ``front.end``.
         """
-        # Imported at its first use: a daemon that never attaches does not need it.
-        from numaplace.adapters.kubelet.plugin.front import FrontRegistration
-
         if not self._was_in_front:
             await self._until_ready()
         if self._retired or front.ended or self._watch.kubelet() != front.kubelet:
@@ -318,8 +315,6 @@ class RunningResource:
         A kubelet before 1.37 disconnects the newest plugin of a resource when any of the resource's streams
         ends.
         """
-        from numaplace.adapters.kubelet.attach.way_back import sparing_returned_plugin
-
         if self._kubelet is None or self._kubelet.falls_back:
             return
         async with sparing_returned_plugin(

@@ -9,7 +9,7 @@ import sys
 from argparse import ArgumentParser
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from numaplace.api.state import DRA
 from numaplace.cli.console import Console, command_parser
@@ -42,8 +42,9 @@ from numaplace.core.model.ranges import ranges
 from numaplace.util.errors import InputError
 from numaplace.util.manual import with_installed_paths
 
-if TYPE_CHECKING:
-    from numaplace.cli.fleet.fit.drain import Drain, NoDrain
+# ``report`` also imports this module, and plans no drain.
+lazy from numaplace.cli.cluster_listing import read_listing
+lazy from numaplace.cli.fleet.fit.drain import Drain, NoDrain, plan_drain
 
 NOW, AFTER, NEVER, UNKNOWN = "now", "after", "no", "unknown"
 
@@ -202,10 +203,6 @@ def _drain(
     """
     if appendix is None and any(answer.aligns == NOW for answer in answers):
         return None
-    # Imported here, because ``report`` also imports this module and does not need these.
-    from numaplace.cli.cluster_listing import read_listing
-    from numaplace.cli.fleet.fit.drain import plan_drain
-
     listing = read_listing(appendix or ())
     in_the_way = {answer.name: answer.room.leaving for answer in answers if answer.aligns in (NOW, AFTER)}
     return plan_drain(nodes, listing, request=request, in_the_way=in_the_way)
