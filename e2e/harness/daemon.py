@@ -6,7 +6,6 @@ import contextlib
 import http.client
 import json
 import os
-import select
 import signal
 import subprocess
 import sys
@@ -18,7 +17,7 @@ import yaml
 
 from harness.pages import get_page
 from harness.ports import free_ports
-from harness.process import Process
+from harness.process import Process, has_exited
 from harness.waiters import LIMIT_SECONDS, until
 
 COMMAND = Path(sys.executable).parent / "numaplace"
@@ -77,12 +76,11 @@ class Daemon:
 
     def crash(self) -> None:
         """SIGKILL for the daemon alone; return when its watchdog has exited, too."""
-        watchdog = os.pidfd_open(self._watchdog())
+        watchdog = self._watchdog()
         try:
             self.process.signal(signal.SIGKILL)
-            assert select.select([watchdog], [], [], LIMIT_SECONDS)[0], self.tail()
+            until(lambda: has_exited(watchdog), "the watchdog to exit", every_seconds=0.01, detail=self.tail)
         finally:
-            os.close(watchdog)
             self.kill()
 
     def terminate(self) -> int:
