@@ -95,6 +95,13 @@ async def test_damage_is_repaired_in_one_round(cluster, damage):
     )
 
 
+def test_a_key_is_loaded_without_a_temporary_directory_or_pythons_memfd_create(tmp_path, monkeypatch):
+    """The gate's root is read-only, and conda's builds of Python lack that function."""
+    monkeypatch.delattr("os.memfd_create", raising=False)
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "missing"))
+    assert self_signed("gate.svc", datetime.now(UTC)).serves("gate.svc")
+
+
 def is_valid(pair, now):
     return pair.certificate.not_valid_before_utc <= now < pair.certificate.not_valid_after_utc
 

@@ -8,10 +8,10 @@ the webhook configurations have as ``caBundle``.
 from __future__ import annotations
 
 import base64
+import ctypes
 import os
 import secrets
 import ssl
-import tempfile
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -35,6 +35,7 @@ CLOCK_SKEW = timedelta(days=1)
 CERTIFICATE, KEY, BUNDLE = "tls.crt", "tls.key", "ca.crt"
 _VALIDATING = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
 _MUTATING = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
+_MFD_CLOEXEC = 1
 
 
 class KeyPair:
@@ -62,10 +63,11 @@ class KeyPair:
 
 
 def _anonymous_file() -> BinaryIO:
-    # Builds of Python for an old C library, such as conda's, lack memfd_create.
-    if hasattr(os, "memfd_create"):
-        return os.fdopen(os.memfd_create("tls"), "wb", buffering=0)
-    return tempfile.TemporaryFile(buffering=0)
+    # Builds of Python for an old C library, such as conda's, lack os.memfd_create.
+    descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"tls", _MFD_CLOEXEC)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return os.fdopen(descriptor, "wb", buffering=0)
 
 
 def self_signed(host: str, now: datetime, *, expires: datetime | None = None) -> KeyPair:
