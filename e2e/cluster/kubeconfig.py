@@ -29,6 +29,8 @@ def read_credentials(path: Path) -> Credentials:
     cluster = _named(document["clusters"], context["cluster"])["cluster"]
     user = _named(document["users"], context["user"])["user"]
     trusted = ssl.create_default_context(cadata=_text(cluster, "certificate-authority"))
+    # As Go does, accept a CA without the extensions that this flag requires.
+    trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT
     # As Go does, accept an intermediate CA without its root.
     trusted.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if "client-certificate" in user or "client-certificate-data" in user:
