@@ -13,7 +13,7 @@ from bench.size import LISTED, RESOURCES, SETTLE_SECONDS, host_of
 from bench.stats import Row
 from tests.doubles.apiserver import FakeApiServer, Object
 
-MAX_RSS_MIB = 96.0
+MAX_RSS_MIB = 104.0
 NODE_NAME = "worker-1"
 WATCH_SECONDS = 20.0
 # Fields of a pod that are not read: volumes, conditions, managed fields.

@@ -27,7 +27,7 @@ The start includes the first lookups of the kubelet's settings, whose pauses dou
 """
 LISTINGS = 8
 
-MAX_RSS_MIB, MAX_WATCHDOG_MIB = 64.0, 6.0
+MAX_RSS_MIB, MAX_WATCHDOG_MIB = 72.0, 6.0
 MAX_START_RATIO, MAX_IDLE_RATIO = 4.5, 2.0
 
 

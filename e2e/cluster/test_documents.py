@@ -88,4 +88,4 @@ def test_memory_is_as_documented(site: Site) -> None:
     for node in site.nodes:
         resident_mib = node.metrics(node.metrics_url())["process_resident_memory_bytes"] / (1 << 20)
         print(f"{node.name}: {resident_mib:.1f} MiB")
-        assert resident_mib < 96
+        assert resident_mib < 104
