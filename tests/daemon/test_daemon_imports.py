@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import re
+import subprocess
+import sys
+from pathlib import Path
 
+import numaplace
 import pytest
 from cluster_site import env_of
 from daemon_site import VF, Site, fetch, free_port, until
@@ -88,3 +93,25 @@ async def test_registration_does_not_wait_for_the_api_client(
             await site.registered()
             await site.admit("meanwhile", {VF: 1})
             assert await daemon.stop() == 0
+
+
+def test_importing_a_module_resolves_none_of_its_lazy_imports() -> None:
+    """A dataclass does that with the first name in a field's annotation."""
+    package = Path(numaplace.__file__).parent
+    lazy = {
+        ".".join(file.relative_to(package.parent).with_suffix("").parts): [
+            one.asname or one.name
+            for node in ast.parse(text).body
+            if getattr(node, "is_lazy", False)
+            for one in node.names
+        ]
+        for file in package.rglob("*.py")
+        if "\nlazy " in (text := file.read_text())
+    }
+    assert "tabulate" in lazy["numaplace.cli.output.table"]
+    for module, names in lazy.items():
+        program = (
+            f"import types, {module} as module\n"
+            f"print(*(one for one in {names} if type(vars(module)[one]) is not types.LazyImportType))"
+        )
+        assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == [], module
