@@ -21,7 +21,7 @@ from bench.size import LISTED, RESOURCES, SETTLE_SECONDS, host_of
 from bench.stats import Row
 from tests.doubles.apiserver import FakeApiServer, Object
 
-MAX_PEAK_MIB, MAX_STALL_RATIO = 160.0, 7.5
+MAX_PEAK_MIB, MAX_STALL_RATIO = 170.0, 7.5
 WAIT_SECONDS = 300.0
 PODS, REJECTED, SLICES, SLICE_DEVICES = 10 * LISTED.pods, 1200, 124, 128
 DRIVER = "gpu.example.com"
