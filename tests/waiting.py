@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 LIMIT_SECONDS = 50.0
@@ -25,3 +26,11 @@ async def until(
         assert waited < limit_seconds, f"timed out after {limit_seconds} s waiting for {what}"
         await asyncio.sleep(min(0.005 + waited / 10, 0.05))
     return value
+
+
+def has_exited(pid: int) -> bool:
+    """For a process that is not our child. conda's builds of Python lack ``os.pidfd_open``."""
+    try:
+        return "zombie" in Path(f"/proc/{pid}/status").read_text()
+    except OSError:
+        return True

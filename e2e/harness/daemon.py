@@ -14,10 +14,11 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from waiting import has_exited
 
 from harness.pages import get_page
 from harness.ports import free_ports
-from harness.process import Process, has_exited
+from harness.process import Process
 from harness.waiters import LIMIT_SECONDS, until
 
 COMMAND = Path(sys.executable).parent / "numaplace"

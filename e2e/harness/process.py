@@ -11,14 +11,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 
-def has_exited(pid: int) -> bool:
-    """For a process that is not our child. conda's builds of Python lack ``os.pidfd_open``."""
-    try:
-        return "zombie" in Path(f"/proc/{pid}/status").read_text()
-    except OSError:
-        return True
-
-
 def cpu_seconds_of(pid: int) -> float:
     """Return the CPU time of all threads of a process so far.
 

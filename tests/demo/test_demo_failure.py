@@ -12,7 +12,7 @@ from pathlib import Path
 from in_memory import PLACE
 from numaplace.adapters.kubelet.sockets import trusted_listener
 from numaplace.demo.run import MAX_TMPDIR_BYTES
-from waiting import until
+from waiting import has_exited, until
 
 ENV = {**os.environ, "TMPDIR": PLACE}
 
@@ -80,13 +80,6 @@ asyncio.run(main())
 """
 
 
-def is_running(pid):
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
-    except OSError:
-        return False
-
-
 def test_the_daemon_of_a_killed_demo_exits(root: Path) -> None:
     """Its TMPDIR is the longest that the demo uses."""
     tmpdir = f"{root}/".ljust(MAX_TMPDIR_BYTES, "x")
@@ -99,7 +92,7 @@ def test_the_daemon_of_a_killed_demo_exits(root: Path) -> None:
         finally:
             demo.kill()
     try:
-        asyncio.run(until(lambda: not is_running(daemon), "the daemon's exit"))
+        asyncio.run(until(lambda: has_exited(daemon), "the daemon's exit"))
     except AssertionError:
         os.kill(daemon, signal.SIGKILL)
         raise

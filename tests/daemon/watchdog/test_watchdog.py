@@ -16,6 +16,7 @@ import freezing
 import pytest
 from daemon_site import VF, Site, fetch, free_port, samples, total, until
 from numaplace.daemon.watchdog.program import KILLED, Activity, stalled_seconds
+from waiting import has_exited
 
 LIMIT_SECONDS = 1.5
 UNSHARE = ("unshare", "--map-root-user", "--pid", "--mount-proc", "--kill-child")
@@ -31,12 +32,6 @@ def launcher(request: pytest.FixtureRequest) -> Sequence[str]:
 def child_of(pid: int) -> int:
     [child] = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
     return int(child)
-
-
-def has_exited(pid: int) -> bool:
-    with suppress(OSError):
-        return "zombie" in Path(f"/proc/{pid}/status").read_text()
-    return True
 
 
 @dataclass
