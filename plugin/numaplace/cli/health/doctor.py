@@ -26,7 +26,6 @@ from numaplace.util.errors import InputError
 # ``simulate`` imports ``add_kubelet_option`` from it.
 lazy from numaplace.daemon.resources.sources import source_of
 lazy from numaplace.doctor.collect import ProbeOptions, collect
-lazy from numaplace.simulate.rebalancing import doubtful_balance
 
 MAX_OBJECTS_BYTES = 8 << 20
 """The size limit of the input of ``--cluster-objects``. The objects of 5,000 nodes take about 1 MiB.
@@ -100,6 +99,10 @@ def _balance(facts: Facts) -> Balance | None:
     state = facts.daemon.state if facts.daemon else None
     if state is None or state.spreading is None:
         return None
+    # Only a node under the goal ``spread`` pays for the simulator's memory. A lazy import would count against
+    # the replay's time.
+    from numaplace.simulate.rebalancing import doubtful_balance
+
     until_seconds = time.monotonic() + REPLAY_SECONDS
     with suppress(ValueError, InputError):
         if view := state.view():
