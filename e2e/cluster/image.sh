@@ -113,7 +113,7 @@ if [ -f "$archive" ]; then
     say "image: built already"
 else
     make_image
-    # One image is 200 MB and every change of the code makes another one. Another checkout may be using a recent one.
+    # One image is 300 MB and every change of the code makes another one. Another checkout may be using a recent one.
     find "$cache" -maxdepth 1 -name 'image-*.tar' -mmin +60 -delete
 fi
 own=$(tar -xOf "$archive" manifest.json | python3 -c '
