@@ -60,3 +60,10 @@ def test_warnings_of_config_check_name_installed_files(installed, tmp_path, caps
     )
     assert main(["config", "check", str(file)]) == 0
     assert f"'{installed}/docs/nri.md'" in capsys.readouterr().err
+
+
+def test_a_warning_names_the_given_file_although_it_has_an_installed_copy(installed, monkeypatch, capsys):
+    monkeypatch.chdir(ROOT)
+    assert (installed / "docs/examples/config.yaml").is_file()
+    assert main(["config", "check", "docs/examples/config.yaml"]) == 0
+    assert capsys.readouterr().err.startswith("warning: docs/examples/config.yaml:")
