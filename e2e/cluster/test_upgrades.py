@@ -166,6 +166,12 @@ class Site:
             for pod in self.api.items(DAEMON_PODS)
         }
 
+    def plugin_connections(self):
+        """Return how often the only daemon has connected to the GPU plugin."""
+        [daemon] = self.daemons()
+        log = self.api.text(f"/api/v1/namespaces/{NAMESPACE}/pods/{daemon}/log")
+        return log.count("connected to a vendor's device plugin")
+
     def upgrade(self, over, *, until_daemons, what):
         with ThreadPoolExecutor(1) as pool:
             helm = pool.submit(self.helm.upgrade, merged(self.values, over))
@@ -231,8 +237,11 @@ def node(bare):
     bare.install(merged(values_for(bare.large), DEVICES))
     until((relay / "kubelet.sock").exists, "the relay", limit_seconds=300, detail=bare.daemons)
     plugin = PersonaProcess(NVIDIA, relay, bare.large.space.folder)
+    # The GPUs of the previous test's plugin are still on offer for some seconds, but cannot be allocated.
+    earlier = bare.plugin_connections()
     try:
         plugin.start()
+        until(lambda: bare.plugin_connections() > earlier, "the new plugin", every_seconds=0.2)
         bare.check()
         yield bare
     finally:
