@@ -102,6 +102,9 @@ def test_an_older_kubelet_gets_its_devices_back_after_each_kill(fresh: Fresh) ->
     assert fresh.shell(restart).out.count("deleted") == len(OPERATORS)
     for operator in OPERATORS:
         fresh.shell(f"kubectl -n {operator.namespace} rollout status daemonset")
+        # This kubelet has kept the devices allocatable, so they do not show that the plugin has registered.
+        logs = f"kubectl -n {operator.namespace} logs {fresh.plugin_pod(operator, node)['metadata']['name']}"
+        until(lambda logs=logs: "ListAndWatch" in fresh.shell(logs).out, "the kubelet to call the new plugin")
     fresh.wait_for_devices(NVIDIA, VF)
     fresh.run(node, {NVIDIA: 1, VF: 1})
     assert fresh.container(running) == container
