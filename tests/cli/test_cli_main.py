@@ -58,6 +58,18 @@ def test_help_names_every_command(run, capsys):
 
 
 @pytest.mark.parametrize(
+    "argv", [[], ["--help"], ["config", "check", "--help"], *([name, "--bad"] for name in COMMANDS)], ids=str
+)
+def test_help_and_usage_have_no_colours_of_argparse(argv, terminal, capsys, monkeypatch):
+    """``Console`` would print them as text, and argparse would also write them to a pipe."""
+    monkeypatch.delenv("NO_COLOR", raising=False)
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    shown = terminal()(*argv).out + "".join(capsys.readouterr())
+    assert shown.startswith("usage: numaplace")
+    assert not re.search(r"\x1b|\\u001b", shown)
+
+
+@pytest.mark.parametrize(
     "argv", [[name] for name in COMMANDS if name != "config"] + [["config", "check"]], ids=" ".join
 )
 def test_the_help_of_every_command_has_an_example(argv, run, capsys):

@@ -140,6 +140,7 @@ def command_parser(name: str, description: str, *, epilog: str) -> ArgumentParse
         epilog=with_installed_paths(epilog),
         formatter_class=RawDescriptionHelpFormatter,
         allow_abbrev=False,
+        color=False,
     )
 
 

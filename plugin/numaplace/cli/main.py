@@ -154,6 +154,7 @@ def _parser(commands: Mapping[str, Command]) -> ArgumentParser:
         "example: numaplace demo",
         formatter_class=RawDescriptionHelpFormatter,
         allow_abbrev=False,
+        color=False,
     )
     parser.add_argument("--version", action="version", version=f"numaplace {__version__}")
     parser.add_argument("command", metavar="COMMAND", choices=commands, help="one of the commands below")
