@@ -29,18 +29,14 @@ private() {
 }
 
 make_base() {
-    local started=$SECONDS packages=ca-certificates
-    # The gate of 0.14.0 does not start with conda's Python.
-    [ "$python" != 3.11 ] || packages+=,python3,python3-venv
+    local started=$SECONDS
     say "base image: debootstrap of $suite, with Python $python; this takes a minute or two, once"
     mkdir "$scratch/root"
-    private debootstrap --variant=minbase --include="$packages" "$suite" "$scratch/root" "$mirror" >"$scratch/log" 2>&1 ||
+    private debootstrap --variant=minbase --include=ca-certificates "$suite" "$scratch/root" "$mirror" >"$scratch/log" 2>&1 ||
         { tail -n 30 "$scratch/log" >&2; return 1; }
-    if [ "$python" != 3.11 ]; then
-        rm -r "$scratch/root/usr/local"
-        micromamba create --quiet --yes --always-copy --prefix "$scratch/root/usr/local" --relocate-prefix /usr/local \
-            --override-channels --channel conda-forge "python=$python" >&2
-    fi
+    rm -r "$scratch/root/usr/local"
+    micromamba create --quiet --yes --always-copy --prefix "$scratch/root/usr/local" --relocate-prefix /usr/local \
+        --override-channels --channel conda-forge "python=$python" >&2
     rm -rf "$scratch"/root/var/cache/apt/* "$scratch"/root/var/lib/apt/lists/* "$scratch"/root/usr/share/{doc,man,locale}/* \
         "$scratch"/root/usr/local/{conda-meta,include,man,share}
     # As in the official Python images.
