@@ -176,8 +176,9 @@ async def test_settings_that_do_not_fit_the_node(running: Patient) -> None:
     )
 
 
-async def test_dra_driver_cpu_is_named(running: Patient) -> None:
+@pytest.mark.parametrize("name", ["dra.cpu", "cpu.kubernetes.io"])
+async def test_dra_driver_cpu_is_named(running: Patient, name: str) -> None:
     registry = (await running.facts()).registry
-    driver = SocketFact(registry.path / "dra.cpu-reg.sock", PathKind.SOCKET)
+    driver = SocketFact(registry.path / f"{name}-reg.sock", PathKind.SOCKET)
     report = await examined(running, None, registry=replace(registry, sockets=(driver,)))
     report.warning("nri", "cpu-driver-conflict")
