@@ -16,7 +16,7 @@ def amounts_of(pod: Pod, container: Container | None) -> dict[ResourceName, int]
     """
     limits = pod.effective_limits if container is None else container.limits
     amounts = {name: amount for name, amount in limits.items() if is_device(name)}
-    if is_placed(pod):
+    if is_placed(pod, container):
         amounts[CPU] = pod_exclusive_cpus(pod) if container is None else exclusive_cpus(pod, container)
         amounts |= pod_requests(pod) if container is None else container_requests(container)
     return {name: amount for name, amount in amounts.items() if amount > 0}

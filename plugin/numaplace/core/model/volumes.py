@@ -11,6 +11,8 @@ from enum import Enum, auto
 from itertools import islice
 from typing import NamedTuple
 
+from numaplace.core.model.pod import OWNERS_ON_NODE
+
 INTERCHANGEABLE_KINDS = ("ReplicaSet", "ReplicationController")
 """The kinds of controller whose pods are interchangeable. Each rollout deletes their volumes anyway."""
 
@@ -70,6 +72,18 @@ def only_data(controller_kind: str, volumes: Iterable[Volume]) -> frozenset[Stor
     if len(found) > MAX_VOLUMES:
         return frozenset({Storage.DISK})
     return frozenset() if Storage.CLAIM in found else frozenset(found) - {Storage.OTHER}
+
+
+def is_stateful(controller_kind: str, volumes: Iterable[Volume], *, restart_policy: str | None) -> bool:
+    """Return whether the pod may be a database, as opposed to a job, a node's agent or a stateless service.
+
+    Operators such as CloudNativePG create pods themselves, so a claim counts under any controller. A bare pod
+    shows nothing, and counts too.
+    """
+    if (restart_policy or "Always") != "Always" or controller_kind in OWNERS_ON_NODE:
+        return False
+    has_claim = any(volume.is_writable_claim for volume in islice(volumes, MAX_VOLUMES))
+    return has_claim or controller_kind in ("StatefulSet", "")
 
 
 def keeps_data(data: frozenset[Storage], *, restart_policy: str | None) -> bool:

@@ -73,7 +73,7 @@ class StaticMemoryPolicy:
     def container_hints(self, state: MemoryState, pod: Pod, container: Container) -> Hints:
         """Return the hints for one container (scope ``container``); empty for "no preference"."""
         requests = container_requests(container)
-        if not requests or not is_placed(pod):
+        if not requests or not is_placed(pod, container):
             return {}
         blocks = state.assigned.get((pod.uid, container.name))
         if blocks is not None:
@@ -100,7 +100,7 @@ class StaticMemoryPolicy:
         NUMA nodes. Raises ``AllocationError`` with a ``MemoryRefusal``.
         """
         requests = container_requests(container)
-        if not requests or not is_placed(pod):
+        if not requests or not is_placed(pod, container):
             return state
         key = (pod.uid, container.name)
         present = state.assigned.get(key)

@@ -1,0 +1,189 @@
+"""Pods that are not Guaranteed under ``nri.mode: exclusive``, and the label with which a pod chooses.
+
+The node has two NUMA nodes with 7 assignable CPUs, 32 GiB and 8 VFs each.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import NamedTuple
+
+import pytest
+from cluster_site import NODE, env_of
+from daemon_site import MACHINE, VF, build_site, until
+from doubles.apiserver import FakeApiServer
+from doubles.runtime import FakeRuntime
+from nri_site import PATIENT_RUNTIME, Node
+from numaplace.adapters.host.host import parse_cpulist
+from numaplace.adapters.nri.values import Resources
+from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL
+from numaplace.demo.emulator import ContainerSpec, PodSpec
+
+GIB = 1 << 30
+
+
+class Box(NamedTuple):
+    """A container. ``cpus`` and ``gib`` are pairs of a request and a limit, in which 0 is unset."""
+
+    name: str
+    cpus: tuple[float, float] = (0, 0)
+    gib: tuple[int, int] = (0, 0)
+    vfs: int = 0
+
+    @property
+    def cgroup(self):
+        request, limit = self.cpus
+        return Resources(max(2, int(request * 1024)), int(limit * 100_000), 100_000, self.gib[1] * GIB)
+
+    @property
+    def manifest(self):
+        def amounts(side):
+            all_ = {"cpu": self.cpus[side], "memory": self.gib[side] * GIB, VF: self.vfs}
+            return {name: str(amount) for name, amount in all_.items() if amount}
+
+        return {"name": self.name, "resources": {"requests": amounts(0), "limits": amounts(1)}}
+
+
+DATABASE, BACKUP, PROXY = Box("main", (3, 3), (4, 4)), Box("side"), Box("side", (0.1, 2), (1, 2))
+
+
+class LabelNode(Node):
+    """A node whose pods' specs come from the API server."""
+
+    def __init__(self, site, runtime, api):
+        super().__init__(site, runtime)
+        self.api, self.has_specs = api, True
+
+    def exclusive(self, strategy="least-allocated", *, memory="prefer"):
+        return self.serving(
+            "exclusive",
+            nri={"reservedCPUs": "0,8", "memory": memory},
+            strategy=strategy,
+            placement={"scope": "pod"},
+            env=env_of(self.site, self.api) if self.has_specs else None,
+        )
+
+    def publish(self, name, boxes, label=None, *, owner=None, **spec):
+        metadata = {"namespace": "default", "name": name, "uid": f"uid-{name}"}
+        metadata["labels"] = {EXCLUSIVE_LABEL: label} if label else {}
+        if owner:
+            metadata["ownerReferences"] = [{"kind": owner, "name": "o", "uid": "o", "controller": True}]
+        spec |= {"nodeName": NODE, "containers": [one.manifest for one in boxes]}
+        self.api.put({"metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
+
+    async def launch(self, served, name, boxes, label=None, **more):
+        self.publish(name, boxes, label, **more)
+        if self.has_specs:
+            await until(lambda: served.knows(name))
+        containers = tuple(ContainerSpec(one.name, {VF: one.vfs} if one.vfs else {}) for one in boxes)
+        spec = PodSpec("default", name, containers, uid=f"uid-{name}")
+        is_guaranteed = all(0 < low == high for one in boxes for low, high in (one.cpus, one.gib))
+        sandbox = replace(
+            self.sandbox(spec, await self.site.kubelet.admit(spec)),
+            cgroup_parent="/kubepods/x" if is_guaranteed else "/kubepods/burstable/x",
+            labels={EXCLUSIVE_LABEL: label} if label else {},
+        )
+        self.runtime.pods[sandbox.id] = sandbox
+        for one in boxes:
+            await self.start(sandbox, one.name, one.cgroup)
+
+    def exclusive_cpus(self, name, container="main"):
+        """Return the container's CPUs, unless they include the reserved ones, which only the pool has."""
+        cpus = parse_cpulist(self.made(name, container).resources.cpus)
+        return frozenset() if cpus & {0, 8} else cpus
+
+    def mems(self, name, container="main"):
+        return parse_cpulist(self.made(name, container).resources.mems) or {0, 1}
+
+
+@pytest.fixture
+async def node(root):
+    site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
+    runtime, api = FakeRuntime(root / "nri.sock", PATIENT_RUNTIME), FakeApiServer()
+    with api.serving():
+        async with site.kubelet, runtime.running():
+            yield LabelNode(site, runtime, api)
+
+
+@pytest.mark.parametrize("has_specs", [True, False])
+async def test_the_label_decides_which_containers_are_pinned_and_a_restart_keeps_that(node, has_specs):
+    node.has_specs = has_specs
+    pods = {
+        "backed-up": ([BACKUP, DATABASE], "true", 3),
+        "meshed": ([DATABASE._replace(gib=(2, 4)), PROXY], "True", 3),
+        "plain": ([DATABASE._replace(cpus=(1, 1))], None, 1),
+        "unlabelled": ([DATABASE, BACKUP], None, 0),
+        "mistyped": ([DATABASE, BACKUP], "ture", 0),
+        "declined": ([DATABASE], "false", 0),
+        "range": ([DATABASE._replace(cpus=(2, 4))], "true", 0),
+        "fraction": ([DATABASE._replace(cpus=(1.5, 1.5)), BACKUP], "true", 0),
+        "unlimited": ([DATABASE._replace(gib=(4, 0))], "true", 0),
+    }
+    async with node.exclusive(memory=True) as served:
+        for name, (boxes, label, _) in pods.items():
+            await node.launch(served, name, boxes, label)
+        before = {id_: one.resources for id_, one in node.runtime.containers.items()}
+    await node.runtime.until_connected(connected=False)
+    async with node.exclusive(memory=True):
+        assert {id_: one.resources for id_, one in node.runtime.containers.items()} == before
+    for name, (boxes, _, count) in pods.items():
+        cpus = node.exclusive_cpus(name)
+        assert (name, len(cpus), node.mems(name)) == (name, count, {cpu // 8 for cpu in cpus} or {0, 1})
+        if len(boxes) > 1:
+            assert (node.exclusive_cpus(name, "side"), node.mems(name, "side")) == (set(), {0, 1})
+    assert node.mems("backed-up") != node.mems("meshed")
+
+
+@pytest.mark.parametrize("has_specs", [True, False])
+async def test_a_resize_pins_only_what_would_be_pinned_at_its_creation(node, has_specs):
+    node.has_specs = has_specs
+    ranged = Box("main", (2, 8), (2, 8))
+    pods = {
+        "cpu": ([ranged], None, ranged._replace(cpus=(3, 8)), 0),
+        "memory": ([ranged._replace(cpus=(1, 8))], None, Box("main", (1, 8), (2, 4)), 0),
+        "capped": ([ranged], None, ranged._replace(cpus=(3, 3)), 0),
+        "sidecar": ([DATABASE, PROXY], None, PROXY._replace(cpus=(1, 2)), 0),
+        "declined": ([DATABASE], "false", DATABASE._replace(cpus=(4, 4)), 0),
+        "proxy": ([DATABASE._replace(cpus=(1, 1)), PROXY], "true", PROXY._replace(cpus=(1, 2)), 0),
+        "grown": ([DATABASE, BACKUP], "true", DATABASE._replace(cpus=(4, 4)), 4),
+        "uncapped": ([DATABASE, BACKUP], "true", DATABASE._replace(cpus=(3, 8)), 0),
+    }
+    async with node.exclusive(memory=True) as served:
+        for name, (boxes, label, resized, count) in pods.items():
+            await node.launch(served, name, boxes, label)
+            # The runtime is ahead of the API server's watch, whose spec is stale.
+            await node.runtime.update_container(node.made(name, resized.name).id, resized.cgroup)
+            assert (name, len(node.exclusive_cpus(name, resized.name))) == (name, count)
+            if not count:
+                assert node.mems(name, resized.name) == {0, 1}
+                assert node.made(name, resized.name).resources.cpu_quota == resized.cgroup.cpu_quota
+    await node.runtime.until_connected(connected=False)
+    async with node.exclusive(memory=True):
+        counts = {name: len(node.exclusive_cpus(name, one[2].name)) for name, one in pods.items()}
+    assert counts == {name: one[3] for name, one in pods.items()}
+
+
+async def test_a_new_label_moves_no_running_container(node):
+    async with node.exclusive() as served:
+        await node.launch(served, "shared", [DATABASE, BACKUP])
+        await node.launch(served, "pinned", [DATABASE, BACKUP], "true")
+    node.publish("shared", [DATABASE, BACKUP], "true")
+    node.publish("pinned", [DATABASE, BACKUP], "false")
+    await node.runtime.until_connected(connected=False)
+    async with node.exclusive():
+        assert [len(node.exclusive_cpus(name)) for name in ("shared", "pinned")] == [0, 3]
+
+
+async def test_only_the_pinned_container_s_memory_limit_counts(node):
+    small = Box("main", (1, 1), (1, 12))
+    async with node.exclusive("most-allocated") as served:
+        for name in ("a", "b", "c"):
+            await node.launch(served, name, [small, Box("side", (0.1, 0), (20, 20))], "true")
+    assert [min(node.exclusive_cpus(name)) // 8 for name in ("a", "b", "c")] == [0, 0, 1]
+
+
+async def test_a_labelled_pod_s_device_goes_where_its_cpus_fit(node):
+    async with node.exclusive("most-allocated") as served:
+        await node.launch(served, "big", [DATABASE._replace(cpus=(5, 5))])
+        await node.launch(served, "db", [BACKUP, DATABASE._replace(vfs=1)], "true")
+    assert node.numa_nodes("db") == {cpu // 8 for cpu in node.exclusive_cpus("db")} == {1}
