@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 
 import pytest
 import yaml
@@ -31,15 +32,13 @@ def terms_of(result):
 
 def request_in(result):
     """Return the least amounts that the terms accept, in their order."""
-    return {
-        one["key"].split(".", 2)[2].replace("numaplace.io/", "/").replace("./", "/").lstrip("/"): int(
-            one["values"][-1]
-        )
-        + 1
-        for _, expressions in terms_of(result)
-        for one in expressions
-        if one["key"].startswith("free.") and one["operator"] in ("Gt", "NotIn")
-    }
+    found = {}
+    for one in (one for _, expressions in terms_of(result) for one in expressions):
+        if device := re.fullmatch(r"free\.\w+\.lt-(\d+)\.(.+)\.numaplace\.io(/.+)", one["key"]):
+            found[device[2] + device[3]] = int(device[1])
+        elif one["operator"] == "Gt":
+            found[one["key"].partition("/")[2]] = int(one["values"][0]) + 1
+    return found
 
 
 def packs(result):
@@ -68,20 +67,23 @@ def test_the_terms_of_a_pod_with_gpus_and_a_vf(affinity):
     result = affinity(manifest({"id": "p", "containers": [{"x.io/gpu": 2, "x.io/vf": 1}]}))
 
     def short(one):
-        return " ".join([*one["key"].split(".x.io.numaplace.io/"), one["operator"], *one["values"]])
+        sign = {"Exists": "", "DoesNotExist": "!"}[one["operator"]]
+        return sign + one["key"].replace(".x.io.numaplace.io/", " ")
 
-    first = ["free.first gpu NotIn 0 1", "free.first vf NotIn 0"]
+    aligned = "!free.aligned.lt-2 gpu"
+    first = ["!free.first.lt-2 gpu", "!free.first.lt-1 vf", aligned]
+    other = ["!free.other.lt-2 gpu", "!free.other.lt-1 vf"]
     assert [(weight, *map(short, expressions)) for weight, expressions in terms_of(result)] == [
         (100,),
-        (99, "leftover.pack gpu Gt 0", *first),
-        (99, "leftover.pack gpu Gt 1", *first),
-        (99, "leftover.pack gpu Gt 2", *first),
-        (99, "leftover gpu Gt 1", "leftover.pack gpu Gt 0", *first),
-        (99, "leftover gpu In 2", "leftover.pack gpu Gt 0", *first),
+        (99, "leftover.pack.ge-1 gpu", *first),
+        (99, "leftover.pack.ge-2 gpu", *first),
+        (99, "leftover.pack.ge-3 gpu", *first),
+        (99, "!leftover.lt-2 gpu", "leftover.pack.ge-1 gpu", *first),
+        (99, "leftover.eq-2 gpu", *first),
         (66, *first),
-        (66, "free.first gpu Lt 2", "free.other gpu Gt 1", "free.other vf NotIn 0"),
-        (66, "free.first vf Lt 1", "free.other vf Gt 0", "free.other gpu NotIn 0 1", first[0]),
-        (33, "free.aligned gpu NotIn 0 1"),
+        (66, "free.first.lt-2 gpu", *other),
+        (66, "free.first.lt-1 vf", *other, first[0], aligned),
+        (33, aligned),
     ]
 
 

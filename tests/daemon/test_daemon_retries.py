@@ -81,7 +81,7 @@ def attracts(api):
     """Return a function that says whether the Node's labels attract pods with GPUs."""
     api.objects.create("/api/v1/nodes", {"metadata": {"name": NODE, "labels": {}}})
     nodes, path = api.objects.by_path, f"/api/v1/nodes/{NODE}"
-    return lambda: "leftover.nvidia.com.numaplace.io/gpu" in nodes[path]["metadata"]["labels"]
+    return lambda: "leftover.pack.ge-1.nvidia.com.numaplace.io/gpu" in nodes[path]["metadata"]["labels"]
 
 
 async def test_the_gap_of_claimed_gpus_attracts_no_pod(site, api, attracts):

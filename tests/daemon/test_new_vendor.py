@@ -67,7 +67,9 @@ async def test_the_daemon_attaches_pairs_and_describes_its_devices(root, api, sl
         assert len(used) == 3
 
         are_shares = len(slices) > 1
-        assert ("leftover.pack.zeta.example.numaplace.io/quark" in fit_labels(services.view())) != are_shares
+        assert (
+            "leftover.pack.ge-1.zeta.example.numaplace.io/quark" in fit_labels(services.view())
+        ) != are_shares
         assert (QUARK in served.steerer.context.probe.model.shared) == are_shares
         assert "pci-path-unknown" not in await server.text("doctor", "-o", "json")
 

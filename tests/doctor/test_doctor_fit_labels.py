@@ -45,8 +45,8 @@ def test_the_advised_labeldrop_removes_the_fit_labels_and_no_other():
         """Prometheus replaces a key's punctuation, and matches the whole name."""
         return re.fullmatch(pattern, re.sub(r"\W", "_", key))
 
-    kinds = (keys.ALIGNED, keys.FIRST, keys.OTHER, keys.PACK, keys.LEFTOVER, "free", "cpus-1", "mincpu-4")
-    assert all(dropped(keys.key_of(kind, name)) for kind in kinds for name in ("cpu", "nvidia.com/gpu"))
+    kinds = (keys.ALIGNED, keys.FIRST, keys.OTHER)
+    assert all(dropped(keys.compute_key(kind, name)) for kind in kinds for name in keys.COMPUTE)
     assert not any(map(dropped, ("numaplace.io/enabled", "kubernetes.io/hostname")))
     for file in ("charts/numaplace/templates/NOTES.txt", "docs/production.md"):
         assert f"{{action: labeldrop, regex: '{pattern}'}}" in (Path(__file__).parents[2] / file).read_text()

@@ -38,13 +38,9 @@ the old daemons remove their labels only after Helm has changed the role. The ne
 {{- if and $permitted (not (include "numaplace.oldKubernetes" .)) -}}true{{- end -}}
 {{- end -}}
 
-{{/*
-A regular expression for the labels' keys, as in numaplace.core.scheduling.keys. The daemons of 0.14.0 also write cpus-N
-and mincpu-N, and run under this policy during an upgrade and a rollback. It would refuse their whole write, and a newer
-daemon could not remove those labels.
-*/}}
+{{/* A regular expression for the labels' keys, as in numaplace.core.scheduling.keys. */}}
 {{- define "numaplace.fitLabels.keys" -}}
-^(free|leftover|(cpus|mincpu)-[124])[.]([^/]+[.])?numaplace[.]io/
+^(free|leftover)[.]([^/]+[.])?numaplace[.]io/
 {{- end -}}
 
 {{- define "numaplace.problems.fitLabels" -}}

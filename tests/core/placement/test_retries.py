@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 from deciding_node import GPU, VF, DecidingNode
 from effort import part
+from label_amounts import aligned_of, leftover_of
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.observation import Observation
@@ -83,8 +84,7 @@ class Node(DecidingNode):
         return found
 
     def labels(self):
-        labels = fit_labels(NodeView.of_state(self.state))
-        return {key.split(".example")[0]: int(value) for key, value in labels.items() if key.endswith("/gpu")}
+        return fit_labels(NodeView.of_state(self.state))
 
 
 @pytest.mark.parametrize(
@@ -168,20 +168,28 @@ def test_the_reason():
     assert why(node.decide(GPU, 1)) == "NUMA 1, because hardware on which a pod has just failed came last"
 
 
-def test_the_gap_counts_as_used_and_attracts_no_pod_until_the_time_runs_out():
+def test_the_gap_attracts_no_pod_until_the_time_runs_out():
     node = Node(TWO_BY_FOUR, used="G0 G1 G2 G4 G5 G6 G7")
     before = node.labels()
-    assert (before["leftover"], before["free.aligned"]) == (1, 1)
+    assert leftover_of(before, GPU) == 1
     node.fails_on("G3")
-    assert node.labels() == {"free.aligned": 0, "free.first": 0}
+    assert leftover_of(node.labels(), GPU) is None
     node.list(after=DOUBT_SECONDS)
     assert node.labels() == before
 
 
-def test_all_slices_of_the_card_count_as_used():
-    node = Node(["G G"], slices=3)
-    node.fails_on("GPU-0::0")
-    assert node.labels()["free.aligned"] == 3
+def test_a_node_with_a_doubtful_gpu_still_ranks_above_those_that_split_a_pod():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G4 G5 G6")
+    node.fails_on("G2")
+    assert aligned_of(node.labels(), GPU) == 2
+
+
+def test_an_earlier_failure_attracts_no_pod_either():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G2")
+    node.fails_on("G3")
+    node.fails_on("G4", "later")
+    node.hold("next", "G4")
+    assert leftover_of(node.labels(), GPU) is None
 
 
 def test_a_pod_that_has_used_the_devices_again_clears_them():
@@ -227,7 +235,7 @@ def test_a_pod_without_hardware_does_not_count(resource, nodes):
     node.state = node.state.with_devices(resource, node.devices[resource].values())
     node.fails_on("G3")
     node.fails_on("x", "database")
-    assert node.state.snapshot().doubts.gap == {GPU: {"G3"}}
+    assert node.state.snapshot().doubts.ranked == {GPU: (("G3", 1),)}
 
 
 @GOALS

@@ -52,7 +52,7 @@ class Limits:
         self._policy = None if view.policy is None else view.policy.name
         self._with_pinned_memory = room.with_pinned_memory
         self._in_memory_groups = nodes_of(union_of(view.memory_groups))
-        self._is_idle = not any(room.devices[name].in_use for name in devices)
+        self._is_idle = all(room.devices[name].is_idle for name in devices)
 
     def alone(self, resource: ResourceName) -> int:
         """Return the limit for a pod that requests nothing else."""
@@ -66,7 +66,7 @@ class Limits:
     def together(self) -> tuple[Amounts, Amounts]:
         """Return the limits of the first NUMA node, and the limits of the other NUMA nodes.
 
-        The second result is empty if no other NUMA node has more of any resource than the first.
+        Both are equal if no other NUMA node has more of any resource than the first.
         """
         room = self._room
         with_devices = [n for n in room.nodes if any(room.devices[name].on(n) for name in self._devices)]
@@ -77,7 +77,7 @@ class Limits:
         # So a node with unlinked GPUs next to their NICs still ranks above a node that would split the pod.
         first = {name: self._linked(name, n) for name, n in self._certain(ranked[0], possible[0]).items()}
         others = [one for one in possible if any(one[name] > first[name] for name in first)]
-        return first, {name: max(one[name] for one in others) for name in first} if others else {}
+        return first, {name: max(one[name] for one in others) for name in first} if others else first
 
     def _linked(self, resource: ResourceName, limit: int) -> int:
         """Reduce a limit to the largest request whose GPUs are as well linked as on an empty node.
@@ -141,7 +141,6 @@ class Limits:
             and not (stock.in_use or stock.unhealthy)
             and not (is_memory(resource) and self._with_pinned_memory)
             and resource not in self._room.claimable
-            and resource not in self._room.with_gap
             and self._policy is not PolicyName.SINGLE_NUMA_NODE
         )
 
@@ -154,8 +153,7 @@ class Limits:
         amount = stock.largest_aligned(order)
         # The scheduler does not know the CPUs and memory that numaplace reserves under NRI.
         scheduler_checks = not self._attracts_pods and not (self._nri and resource in COMPUTE)
-        # Nor does it know that a failed pod's devices count as used.
-        if amount >= stock.total_free and scheduler_checks and resource not in self._room.with_gap:
+        if amount >= stock.total_free and scheduler_checks:
             return UNLIMITED
         return _in_label_units(resource, amount)
 

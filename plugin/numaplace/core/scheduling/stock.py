@@ -26,7 +26,7 @@ class Stock:
 
     ``unhealthy`` devices are not part of ``capacity``, but they count when deciding how many NUMA nodes a
     request needs. So a request counts as split if it needs a further NUMA node only because devices have
-    failed.
+    failed. ``installed`` counts all devices, healthy or not.
     """
 
     capacity: dict[int, int]
@@ -35,10 +35,15 @@ class Stock:
     anywhere: int = 0
     capacity_anywhere: int = 0
     unhealthy: Counter[int] = field(default_factory=Counter)
+    installed: int = 0
 
     @property
     def total_free(self) -> int:
         return sum(self.free.values()) + self.anywhere
+
+    @property
+    def is_idle(self) -> bool:
+        return not self.in_use and self.anywhere == self.capacity_anywhere
 
     @property
     def pack_level(self) -> int:
@@ -88,13 +93,6 @@ class Stock:
             by_node[order[0]] += taken
             self.anywhere -= taken
         return by_node
-
-    def leave_out(self, nodes: Sequence[int]) -> None:
-        """Count one free device as used. It is on these NUMA nodes, or on none."""
-        self.anywhere -= not nodes
-        for node in self.free.keys() & nodes:
-            self.free[node] -= 1
-            self.in_use.add(node)
 
     def _sizes(self) -> list[int]:
         return sorted((size + self.unhealthy[node] for node, size in self.capacity.items()), reverse=True)

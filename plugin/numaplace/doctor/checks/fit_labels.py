@@ -13,8 +13,9 @@ from numaplace.doctor.findings import Finding
 
 _STALE = "the Node's fit labels are stale or missing, so the scheduler may misjudge this node"
 _READERS = (
-    "the labels change with the node's pods. Where Node labels are copied to metrics, add a labeldrop of "
-    "'.*_numaplace_io_.*'. For MetalLB and the descheduler, see docs/production.md"
+    "the labels change with the node's pods. If the node pins CPUs or memory, and its labels are copied to "
+    "metrics, add a labeldrop of '.*_numaplace_io_.*'. For MetalLB and the descheduler, see "
+    "docs/production.md"
 )
 
 

@@ -10,7 +10,7 @@ from numaplace.core.state.claims import ClaimedDevice
 from numaplace.daemon.features.dra.cards import Card
 from numaplace.daemon.features.dra.objects import DeviceClass, DeviceKey, SliceDevice
 
-MAX_ORDERS = 4 * MAX_RESOURCES
+MAX_ORDERS = 2 * MAX_RESOURCES
 """Bounds the work that computing the fit labels (``core.scheduling.labels``) does on the event loop.
 
 A *device order* is the sorted list of devices that ``first_fit_orders`` returns for one resource name. With
