@@ -19,6 +19,8 @@ from steering_site import steering_site
 
 PACK = {"strategy": "most-allocated"}
 FAILED = {"phase": "Failed"}
+DELETED = {"deletionTimestamp": "2026-01-01T00:10:00Z"}
+CRASH = {"terminated": {"exitCode": 1, "finishedAt": "2026-01-01T00:09:00Z"}}
 
 
 async def start(site, api, served, name, devices):
@@ -50,10 +52,16 @@ async def placed_event(api, name):
     [
         pytest.param(FAILED, {}, True, id="failed"),
         pytest.param({"phase": "Succeeded"}, {}, False, id="succeeded"),
-        pytest.param(FAILED, {"deletionTimestamp": "2026-01-01T00:00:00Z"}, False, id="deleted"),
+        pytest.param(FAILED, DELETED, False, id="deleted"),
+        pytest.param(
+            {"phase": "Running", "containerStatuses": [{"lastState": CRASH}]},
+            DELETED,
+            True,
+            id="deleted in a crash loop",
+        ),
         pytest.param({**FAILED, "reason": "Evicted"}, {}, False, id="evicted"),
         pytest.param({**FAILED, "reason": "UnexpectedAdmissionError"}, {}, False, id="rejected"),
-        pytest.param({"phase": "Running"}, {}, False, id="deleted while its container restarts"),
+        pytest.param({"phase": "Running"}, {}, False, id="deleted by force"),
     ],
 )
 async def test_only_a_pod_that_fails_by_itself_counts(site, api, resource, others, status, metadata, escapes):
@@ -62,6 +70,26 @@ async def test_only_a_pod_that_fails_by_itself_counts(site, api, resource, other
         assert site.nodes_of(await start(site, api, served, "first", {resource: 1})) == {0}
         await end(site, api, served, "first", status, **metadata)
         assert site.nodes_of(await start(site, api, served, "retry", {resource: 1})) == {int(escapes)}
+
+
+async def test_only_the_job_that_has_failed_twice_is_split(site, api):
+    async with connected(site, api, **PACK) as served:
+
+        async def numa_nodes(name, job, status):
+            owners = [{"kind": "Job", "name": job, "uid": f"uid-{job}", "controller": True}]
+            metadata = {"namespace": "default", "name": name, "uid": f"uid-{name}", "ownerReferences": owners}
+            containers = [{"name": "main", "resources": {"limits": {GPU: "2"}}}]
+            api.put({"metadata": metadata, "spec": {"nodeName": NODE, "containers": containers}})
+            await known(served, name)
+            found = site.nodes_of(await site.admit(name, {GPU: 2}))
+            await end(site, api, served, name, status)
+            return found
+
+        for name, gpus in (("two", 2), ("three", 3)):
+            await start(site, api, served, name, {GPU: gpus})
+        assert [await numa_nodes(name, "train", FAILED) for name in "ab"] == [{0}, {0}]
+        assert await numa_nodes("c", "other", FAILED) == {0}
+        assert await numa_nodes("d", "train", FAILED) == {0, 1}
 
 
 async def test_a_failure_during_a_break_of_the_watch_counts(site, api):

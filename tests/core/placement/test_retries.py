@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
 from dataclasses import replace
 
 import pytest
@@ -13,10 +14,12 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.pci import DeviceKind
+from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.text import why
 from numaplace.core.scheduling.labels import fit_labels
+from numaplace.core.state.attribution import Specs
 from numaplace.core.state.doubts import DOUBT_SECONDS
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.view import NodeView
@@ -61,11 +64,13 @@ class Node(DecidingNode):
         self.pods[name] = tuple(DeviceBlock(resource, tuple(ids)) for resource, ids in held.items() if ids)
         self.list()
 
-    def end(self, name, *, failed=True, requested=()):
+    def end(self, name, *, failed=True, requested=(), workload=""):
         self.pods.pop(name, None)
         self.list()
         key = ("default", name)
-        self.state = self.state.pod_ended(key, failed=failed, requested=requested, now_seconds=self.now)
+        self.state = self.state.pod_ended(
+            key, failed=failed, requested=requested, workload=workload, now_seconds=self.now
+        )
         self.list()
 
     def fails_on(self, ids, name="failed"):
@@ -82,6 +87,37 @@ class Node(DecidingNode):
             self.state = self.state.granted(resource, found[-1].split(), now_seconds=self.now)
             self.fails_on(found[-1])
         return found
+
+    def start(self, job, resource=GPU, size=1, **more):
+        """Admit a pod of this Job as the daemon does. Return the pod and its devices."""
+        name, limits = f"{job}-{self.now}", {resource: size}
+        pod = Pod(name, "default", name, (Container("main", limits, limits),), controller=f"Job/{job}")
+        self.hold(name, "")
+        attribution = self.state.attribute_preference(resource, size, specs=Specs({pod.key: pod}))
+        self.placement = self.decide(resource, size, pod=pod, **more)
+        ids, now = self.placement.ids, self.now
+        self.state = self.state.preferred(
+            resource, ids, attribution=attribution, called_at_seconds=now, now_seconds=now
+        )
+        self.state = self.state.granted(resource, ids, now_seconds=now)
+        self.hold(name, " ".join(ids))
+        return pod, " ".join(sorted(ids))
+
+    def run(self, job, resource=GPU, size=1, *, broken, **more):
+        """Return the devices of a Job's attempts, up to the first that runs. ``broken`` are id prefixes."""
+        found = []
+        while len(found) < 7:
+            pod, ids = self.start(job, resource, size, **more)
+            found.append(ids)
+            if not any(one.startswith(broken) for one in ids.split()):
+                break
+            self.end(pod.name, workload=pod.workload)
+        return found
+
+    def fails(self, job, resource=GPU, size=1, **more):
+        pod, ids = self.start(job, resource, size, **more)
+        self.end(pod.name, workload=pod.workload)
+        return ids
 
     def labels(self):
         return fit_labels(NodeView.of_state(self.state))
@@ -192,6 +228,12 @@ def test_an_earlier_failure_attracts_no_pod_either():
     assert leftover_of(node.labels(), GPU) is None
 
 
+def test_a_failed_vf_leaves_the_rest_of_its_port_out_of_the_gap():
+    node = Node(["N N", "N N"])
+    node.fails_on("N0.0")
+    assert node.state.snapshot().doubts.gap == {VF: {"N0.0"}}
+
+
 def test_a_pod_that_has_used_the_devices_again_clears_them():
     node = Node(TWO_BY_FOUR, used="G0 G1 G2")
     node.fails_on("G3")
@@ -228,6 +270,18 @@ def test_a_pod_that_no_list_has_shown_gets_the_latest_grant_without_a_pod():
     assert node.ids(GPU, 1) == "G4"
 
 
+def test_a_pod_that_was_admitted_before_a_grant_is_not_blamed_for_it():
+    """The daemon has seen none of the old pod's devices, as when only its init container had some."""
+    node = Node(TWO_BY_FOUR, used="G0 G1")
+    node.hold("old", "")
+    node.start("later")
+    assert ("default", "old") in node.state.complete
+    node.state = node.state.granted(GPU, ["G3"], now_seconds=node.now)
+    node.list(after=60)
+    node.end("old", requested=[GPU])
+    assert node.ids(GPU, 1) == "G3"
+
+
 @pytest.mark.parametrize(("resource", "nodes"), [(MARKER, (0,)), ("example.com/fuse", ())])
 def test_a_pod_without_hardware_does_not_count(resource, nodes):
     node = Node(TWO_BY_FOUR, used="G0 G1 G2")
@@ -256,3 +310,122 @@ def test_no_pod_spans_more_numa_nodes_and_a_retry_escapes_if_it_can(strategy, se
     sound = [set(half) - {*used, broken} for half in (gpus[:4], gpus[4:])]
     if max(map(len, sound)) >= size:
         assert len(attempts) <= size + 1
+
+
+def card(ids):
+    return ids.split("::")[0]
+
+
+def sliced(cards, **more):
+    return Node([" ".join("G" * (cards // 2))] * 2, slices=40, plugins={GPU: "vendor"}, **more)
+
+
+@GOALS
+@pytest.mark.parametrize("cards", [2, 4])
+@pytest.mark.parametrize("attempts", [1, 3, 7])
+@pytest.mark.parametrize("later", ["service", "buggy"])
+def test_a_buggy_job_crowds_no_card(strategy, cards, attempts, later):
+    node = sliced(cards, strategy=strategy)
+    for _ in range(attempts):
+        node.fails("buggy")
+    load = Counter(card(node.start(later)[1]) for _ in range(3 * cards))
+    assert len(load) == cards
+    assert max(load.values()) == min(load.values())
+
+
+def test_a_job_that_fails_often_on_one_card_turns_only_one_other_pod_away():
+    node = sliced(2)
+    for n in range(5):
+        node.fails("buggy", offered=f"GPU-0::{n}")
+    assert [card(node.start("service")[1]) for _ in range(2)] == ["GPU-1", "GPU-0"]
+
+
+@pytest.mark.parametrize("job", [lambda _: "indexed", "sweep-{}".format], ids=["one Job", "many Jobs"])
+def test_each_failure_on_a_card_triples_the_requests_that_avoid_it(job):
+    node, failed = sliced(2), []
+    for number in range(30):
+        pod, ids = node.start(job(number))
+        if card(ids) == "GPU-0":
+            node.end(pod.name, workload=pod.workload)
+            failed.append(number)
+    assert failed == [0, 2, 6, 16]
+
+
+def test_a_retry_leaves_its_card_after_other_pods_have_returned_there():
+    node = sliced(2, used="GPU-1::0 GPU-1::1 GPU-1::2")
+    assert card(node.fails("train")) == "GPU-0"
+    assert [card(node.start("service")[1]) for _ in range(2)] == ["GPU-1", "GPU-0"]
+    assert card(node.start("train")[1]) == "GPU-1"
+
+
+def test_a_retry_leaves_both_ports_of_a_broken_nic():
+    node = Node(["N N", "N N"], used="N2.0 N3.0", strategy="least-allocated")
+    assert node.run("train", VF, broken=("N0", "N1")) == ["N0.0", "N1.0", "N2.1"]
+
+
+def test_a_burst_uses_up_the_requests_of_its_own_resource():
+    node = sliced(2)
+    node.fails_on("GPU-0::0")
+    doubts = node.state.snapshot().doubts
+    with_vf, with_gpu = (Pod("u", "default", "p", (Container("main", limits={one: 1}),)) for one in (VF, GPU))
+    assert len(doubts.after(with_vf).ranked[GPU]) == 40
+    assert doubts.after(with_gpu).ranked == {}
+
+
+def lowest_two(call):
+    """Like NVIDIA's plugin, this prefers the linked pair G2 G3."""
+    return sorted(call.available)[:2]
+
+
+@GOALS
+@pytest.mark.parametrize("plugins", [None, {GPU: "vendor"}], ids=["alone", "with a plugin"])
+@pytest.mark.parametrize(
+    ("broken", "last"), [("G2", ["G3 G7"]), ("G3", ["G3 G7", "G2 G7"])], ids=["the first", "the second"]
+)
+def test_after_two_failures_a_job_takes_other_gpus_although_it_is_split(strategy, plugins, broken, last):
+    node = Node(TWO_BY_FOUR, used="G0 G1 G4 G5 G6", strategy=strategy, plugins=plugins)
+    assert node.run("train", size=2, broken=broken, respond=lowest_two) == ["G2 G3", "G2 G3", *last]
+    assert why(node.placement).count("after two failures of its workload there") == 1
+
+
+@pytest.mark.parametrize("jobs", [("train", "train"), ("train", "other")], ids=["twice", "once each"])
+def test_no_other_pod_is_split_for_it(jobs):
+    node = Node(TWO_BY_FOUR, used="G0 G1 G4 G5 G6")
+    assert [node.fails(job, size=2) for job in jobs] == ["G2 G3"] * 2
+    assert node.start("other", size=2)[1] == "G2 G3"
+
+
+def test_a_job_that_fails_on_any_gpus_is_not_split():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G4 G5")
+    assert set(node.run("buggy", size=2, broken="G")) == {"G2 G3", "G6 G7"}
+
+
+def test_after_two_failures_a_job_takes_a_farther_nic():
+    node, beside = Node(PAIRED), {"allocated": {GPU: frozenset({"G0"})}, "allocated_mask": 1}
+    assert [one[:2] for one in node.run("train", VF, broken="N0", **beside)] == ["N0", "N0", "N1"]
+
+
+def test_a_bond_keeps_its_two_ports_after_any_number_of_failures():
+    for ids in Node(["N N"]).run("router", VF, 2, broken="N0"):
+        assert [one[:2] for one in ids.split()] == ["N0", "N1"]
+
+
+def test_a_strict_policy_keeps_a_job_aligned_after_any_number_of_failures():
+    node = Node(TWO_BY_FOUR, used="G0 G1 G4 G5 G6")
+    request = node.request
+    node.request = lambda *what, **more: replace(request(*what, **more), strict_mask=0b01)
+    assert node.run("train", size=2, broken="G2") == ["G2 G3"] * 7
+
+
+@GOALS
+@pytest.mark.parametrize("seed", range(part(60)))
+def test_a_job_escapes_one_broken_gpu_within_its_retries_whenever_enough_others_are_free(strategy, seed):
+    chance = random.Random(seed)
+    gpus, size = [f"G{n}" for n in range(8)], chance.randint(1, 4)
+    node = Node(
+        TWO_BY_FOUR, used=" ".join(chance.sample(gpus, chance.randint(0, 7 - size))), strategy=strategy
+    )
+    broken = chance.choice(node.ids(GPU, size).split())
+    attempts = node.run("train", size=size, broken=broken)
+    assert broken not in attempts[-1].split()
+    assert len(attempts) <= size + 2

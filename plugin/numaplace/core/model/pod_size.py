@@ -45,6 +45,7 @@ def size_bytes(pod: Pod) -> int:
         *(container.name for container in pod.in_order),
         *(text for ref in pod.claims for text in (ref.claim, ref.request, ref.container)),
         *pod.annotations.values(),
+        *filter(None, [pod.controller]),
     )
     return (
         _POD_BYTES

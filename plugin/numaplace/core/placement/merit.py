@@ -1,6 +1,7 @@
 """Measures how well a container is placed with some devices, apart from the strategy.
 
 Other devices may replace doubtful ones (``core.state.doubts``) only if they are as good in every measure.
+To replace shunned ones, they need only be as good in the essentials.
 """
 
 from __future__ import annotations
@@ -30,8 +31,24 @@ def is_as_good(merit: Merit, other: Merit) -> bool:
 
 def merit_of_set(ids: Sequence[DeviceId], index: DeviceIndex, located: Located) -> Merit:
     """Measure what the devices are to each other: few NUMA nodes, direct links, and distinct cards."""
-    cards = {located.sharing.card.get(one, one) for one in ids}
-    return -width(index.mask_of(ids)), linked_pairs(ids, located.direct_links), len(cards)
+    return -width(index.mask_of(ids)), linked_pairs(ids, located.direct_links), _count_cards(ids, located)
+
+
+def essentials_of(ids: Sequence[DeviceId], request: DeviceRequest, context: PlacementContext) -> Merit:
+    """Measure what is more than speed: the alignment of a strict policy, distinct cards, and a bond."""
+    return (
+        is_subset(context.index.mask_of(ids), request.strict_mask),
+        _count_cards(ids, context.located),
+        _count_bonded_ports(ids, request, context),
+    )
+
+
+def _count_cards(ids: Sequence[DeviceId], located: Located) -> int:
+    return len({located.sharing.card.get(one, one) for one in ids})
+
+
+def _count_bonded_ports(ids: Sequence[DeviceId], request: DeviceRequest, context: PlacementContext) -> int:
+    return len({context.index.group.get(one) for one in ids}) if is_bond(request, context) else 0
 
 
 def merit_of(ids: Sequence[DeviceId], request: DeviceRequest, context: PlacementContext) -> Merit:
@@ -51,6 +68,6 @@ def merit_of(ids: Sequence[DeviceId], request: DeviceRequest, context: Placement
         is_aligned,
         *merit_of_set(ids, index, context.located),
         -average_distance(topology.by_gaps, mask) if mask and context.options.prefer_closest else 0,
-        len({index.group.get(one) for one in ids}) if is_bond(request, context) else 0,
+        _count_bonded_ports(ids, request, context),
         *needs_met(request, context, search, mask),
     )

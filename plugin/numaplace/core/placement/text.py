@@ -65,7 +65,9 @@ def why(placement: Placement) -> str:
     sentence = _why_mask(placement)
     if placement.near is not None and placement.near is not placement.choice.reasons.near:
         sentence += NEAR[placement.near]
-    if not placement.doubtful.isdisjoint(placement.ids):
+    if placement.shunned and placement.shunned.isdisjoint(placement.ids):
+        sentence += f"; it avoids {FAILED_POD}, even at a price, after two failures of its workload there"
+    elif not placement.doubtful.isdisjoint(placement.ids):
         sentence += f"; it got {FAILED_POD}, because no other was as well placed"
     elif placement.doubtful and LEFT_OUT not in sentence:
         sentence += f"; {LEFT_OUT}"

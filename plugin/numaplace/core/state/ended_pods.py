@@ -42,12 +42,14 @@ class Phases:
 class Ended:
     """A pod whose end the API server has just reported.
 
-    ``failed`` is true if a container has failed, and the pod was neither deleted, evicted nor rejected.
+    ``failed`` is true if a container has failed by itself: the pod ended that way, or was deleted soon after.
+    ``workload`` is ``Pod.workload``.
     """
 
     key: PodKey
     failed: bool = False
     requested: Collection[ResourceName] = ()
+    workload: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,6 +62,8 @@ class Grant:
     """If the pod is not known, the pods that may have the devices according to the latest List."""
     may_reuse: bool = False
     """Whether the pod is known to have init containers, whose devices its later containers reuse."""
+    workload: str = ""
+    """The ``Pod.workload``, if the pod's spec is known."""
 
 
 InFlight = Mapping[ResourceName, Mapping[DeviceId, Grant]]
@@ -88,12 +90,11 @@ class GrantLedger:
         called_at_seconds: float,
         pod: PodKey | None,
         may_reuse: bool = False,
+        workload: str = "",
     ) -> GrantLedger:
         """Note the response to a GetPreferredAllocation call, and the pod that it was for."""
-        preference = Grant(
-            resource, frozenset(ids), called_at_seconds, pod, called_at_seconds, may_reuse=may_reuse
-        )
-        return replace(self, _preference=preference)
+        preference = Grant(resource, frozenset(ids), called_at_seconds, pod, called_at_seconds)
+        return replace(self, _preference=replace(preference, may_reuse=may_reuse, workload=workload))
 
     def without_preference(self) -> GrantLedger:
         """Forget the last GetPreferredAllocation response.
