@@ -21,6 +21,7 @@ from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.scheduling.labels import fit_labels
 from numaplace.core.state.doubts import DOUBT_SECONDS
 from numaplace.core.state.node_state import NodeState
+from numaplace.core.state.requester import Requester
 from numaplace.core.state.view import NodeView
 from numaplace.simulate.scenario.records import Create, Delete
 from numaplace.simulate.simulator.results import Created
@@ -84,11 +85,14 @@ class _Node:
             freed_at=self._state.ledger.freed_at(GPU),
         )
         free = frozenset(_GPUS) - view.snapshot.in_use(GPU)
-        return choose_devices(DeviceRequest(GPU, free, (), amounts[GPU]), context).ids
+        requester = Requester(pod=pod_of(number, amounts))
+        return choose_devices(DeviceRequest(GPU, free, (), amounts[GPU], requester), context).ids
 
     def report_end(self, number: int, *, failed: bool) -> None:
-        key = self._uses[number].key
-        self._state = self._state.pod_ended(key, failed=failed, requested=(), now_seconds=self.now_seconds)
+        key, workload = self._uses[number].key, pod_of(number, {}).workload
+        self._state = self._state.pod_ended(
+            key, failed=failed, requested=(), workload=workload, now_seconds=self.now_seconds
+        )
 
     def delete(self, number: int, held: Held) -> None:
         if self._plugin:
