@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import random
 from dataclasses import replace
-from itertools import count
+from itertools import combinations, count
 
 import pytest
 from numaplace.core.managers.admission import Scope
+from numaplace.core.model.mask import mask_of, nodes_of
 from numaplace.core.model.names import CPU, MARKER, MEMORY, Strategy
 from numaplace.core.model.pod import ContainerKind
 from numaplace.core.placement.settings import PlacementSettings
+from numaplace.core.prediction.harm import harm
 from numaplace.core.prediction.request import Request
+from numaplace.core.steering.search import Search
 from numaplace.core.steering.text import turn_clause
 from numaplace.core.steering.turn import plan_turn
 from numaplace.core.topology_manager.options import PolicyName
@@ -62,6 +65,35 @@ def test_the_shortcut_gives_the_plan_of_the_full_search(policy, monkeypatch):
     assert quick == full
     assert sum(turn.steers for turn in full) >= 20
     assert fewer < more
+
+
+def test_no_subset_of_a_withheld_set_would_work(monkeypatch):
+    sizes = []
+
+    class Checked(Search):
+        def __init__(self, *node, wanted, outcome, **more):
+            super().__init__(*node, wanted=wanted, outcome=outcome, **more)
+            self.works = lambda some: (
+                outcome(some).mask == wanted.mask and not harm(outcome(some), instead_of=outcome({}))
+            )
+
+        def run(self, **hints):
+            found = super().run(**hints)
+            if isinstance(found, dict):
+                pairs = [(name, node) for name, mask in found.items() for node in nodes_of(mask)]
+                sizes.append(len(pairs))
+                assert self.works(found)
+                for some in (one for size in range(len(pairs)) for one in combinations(pairs, size)):
+                    assert not self.works(
+                        {name: mask_of(n for of, n in some if of == name) for name, _ in some}
+                    )
+            return found
+
+    monkeypatch.setattr("numaplace.core.steering.turn.Search", Checked)
+    chance = random.Random(0)
+    for policy in POLICIES * 100:
+        plan_turn(*random_turn(chance, policy), settings=SPREAD)
+    assert sum(size > 1 for size in sizes) >= 10
 
 
 @pytest.mark.parametrize("gpus", [1, 5], ids=["steered", "rejected"])

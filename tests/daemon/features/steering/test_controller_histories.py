@@ -36,6 +36,17 @@ async def test_the_history_of_a_plain_day_steers():
         assert world.withheld == {}
 
 
+async def test_a_controller_that_stops_during_a_turn_leaves_true_topology():
+    async with World() as world:
+        await world.play(*ONE_GPU_USED, ("announce", 0))
+        running = asyncio.create_task(world.steerer.run())
+        await world.settle()
+        assert world.withheld == {GPU: 1}
+        running.cancel()
+        await asyncio.wait([running])
+        assert (world.withheld, world.reasons) == ({}, {"state-unknown"})
+
+
 async def test_after_a_list_that_was_not_taken_the_next_pod_is_steered():
     async with World() as world:
         await world.play(*ONE_GPU_USED, ("stuck", 0), ("announce", 0))
