@@ -228,10 +228,11 @@ def test_an_earlier_failure_attracts_no_pod_either():
     assert leftover_of(node.labels(), GPU) is None
 
 
-def test_a_failed_vf_leaves_the_rest_of_its_port_out_of_the_gap():
-    node = Node(["N N", "N N"])
-    node.fails_on("N0.0")
-    assert node.state.snapshot().doubts.gap == {VF: {"N0.0"}}
+def test_a_failed_vf_attracts_no_pod_and_its_port_still_counts_as_free():
+    node = Node(["N N", "N N"], used="N0.0 N2.0 N2.1 N3.0")
+    assert (aligned_of(node.labels(), VF), leftover_of(node.labels(), VF)) == (3, 3)
+    node.fails_on("N0.1")
+    assert (aligned_of(node.labels(), VF), leftover_of(node.labels(), VF)) == (3, None)
 
 
 def test_a_pod_that_has_used_the_devices_again_clears_them():
