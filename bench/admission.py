@@ -39,6 +39,27 @@ OLDER_ROWS = {
 """These have no limit: the wait for that kubelet's timer varies by more than numaplace adds."""
 
 
+RECOMMENDED_ROWS = {
+    "admission_pack": (f"{_ADMISSION}, beside no numaplace: p50", None),
+    "running_pack": (f"{_RUNNING}, beside no numaplace: p50", 1.2),
+    # The medians of nine pods vary too much for a limit.
+    "admission_quiet": (f"{_ADMISSION} after a quiet minute: p50", None),
+    "running_quiet": (f"{_RUNNING} after a quiet minute: p50", None),
+    "cpu_daemon": ("the daemons' CPU time for a pod", None),
+    "cpu_gate": ("the gate's CPU time for a pod", None),
+}
+
+
+def measure_recommended() -> Iterator[Row]:
+    """Time ``goal: pack`` under the policy ``none``: attached plugins, gate, affinity and labels together."""
+    if os.geteuid():
+        print("bench: skipped the recommended setup, which needs root", file=sys.stderr)
+        return
+    figures = _figures("--recommended_time")
+    for key, (name, max_ratio) in RECOMMENDED_ROWS.items():
+        yield Row(f"recommended setup: {name}", "ms", *figures[key], max_ratio=max_ratio)
+
+
 def measure_admission() -> Iterator[Row]:
     if os.geteuid():
         print("bench: skipped the admissions on a real kubelet, which need root", file=sys.stderr)
