@@ -18,7 +18,12 @@ from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceB
 from numaplace.core.model.topology import NumaTopology
 from numaplace.daemon.node_state import NodeStateHolder
 from numaplace.daemon.preference.request import CallStart
-from numaplace.daemon.resources.context import ResourceContext, ResourceSettings
+from numaplace.daemon.resources.context import (
+    AdmissionContext,
+    ResourceContext,
+    ResourceSettings,
+    ScanContext,
+)
 from numaplace.daemon.resources.host_supply import MAX_REMOVED, HostSupply
 from numaplace.daemon.resources.service import ResourceService
 from numaplace.metrics.metrics import Metrics
@@ -83,14 +88,13 @@ def context_of(steering, *, clock):
     node_state = NodeStateHolder(NumaTopology(NODES), clock=clock)
     node_state.observed(Observation((), Allocatable(), 0.0))
     return ResourceContext(
-        node_state,
-        Decider(node_state, clock),
-        steering,
-        None,  # Nothing is registered here.
-        DirectoryWatch(on_degraded=pytest.fail),
-        Metrics(version="test", clock=monotonic),
-        RecordedLog(),
-        clock,
+        node_state=node_state,
+        scans=ScanContext(DirectoryWatch(on_degraded=pytest.fail)),
+        registration=None,  # Nothing is registered here.
+        admission=AdmissionContext(Decider(node_state, clock), steering, None),
+        metrics=Metrics(version="test", clock=monotonic),
+        log=RecordedLog(),
+        clock=clock,
     )
 
 

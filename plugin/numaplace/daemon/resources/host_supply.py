@@ -59,9 +59,9 @@ class HostSupply:
         self._interval_seconds = settings.rescan_interval_seconds
         self._earlier = settings.earlier
         self._scanner = HostScanner(source, resource)
-        self._changes = ChangeWatch(context.directories)
+        self._changes = ChangeWatch(context.scans.directories)
         self._log = ScanLog(resource, context.metrics, context.log)
-        self._held = HeldDevices(resource, context.checkpoint)
+        self._held = HeldDevices(resource, context.scans.checkpoint)
         self._inventory = Inventory()
         self._never_seen: set[DeviceId] = set()
         """The devices that pods hold and that no scan has found. The inventory has placeholders for them."""
@@ -101,7 +101,7 @@ class HostSupply:
                 await self.rescan()
                 await self._changes.wait(self._pause_seconds)
         finally:
-            self._context.selected.pop(self._resource, None)
+            self._context.scans.selected.pop(self._resource, None)
             self._changes.follow(())
             self._scanner.cancel_scan()
 
@@ -120,9 +120,9 @@ class HostSupply:
             self._changes.follow(result.watch_paths)
             self._log.scanned(result)
         if not result.scan.failed:
-            self._context.selected[self._resource] = frozenset(one.id for one in result.scan.devices)
+            self._context.scans.selected[self._resource] = frozenset(one.id for one in result.scan.devices)
         state, earlier = self._context.node_state.now, self._selected_earlier()
-        inputs = (result, state.version, frozenset(self._context.external()), earlier)
+        inputs = (result, state.version, frozenset(self._context.scans.external()), earlier)
         if inputs == stable_inputs:
             self._stable_inputs, self._complete = inputs, True
             return
@@ -181,7 +181,7 @@ class HostSupply:
 
     def _selected_earlier(self) -> dict[DeviceId, ResourceName]:
         """Return the devices that the earlier entries of the configuration select, each with the first."""
-        selected = self._context.selected
+        selected = self._context.scans.selected
         return {key: name for name in reversed(self._earlier) for key in selected.get(name, NO_IDS)}
 
     def _owned_elsewhere(
@@ -193,7 +193,7 @@ class HostSupply:
         entries in two steps. For example, a VF is rebound to vfio-pci, and then matches the ``earlier`` entry
         for DPDK. This resource removes the VF once no pod holds it, and only then can that entry offer it.
         """
-        scanned = state.devices.keys() - self._context.external()
+        scanned = state.devices.keys() - self._context.scans.external()
         offered = by_hardware(state.owners(but=self._resource), scanned=scanned)
         held = by_hardware(state.holders(but=self._resource), scanned=scanned)
         return {

@@ -70,13 +70,13 @@ class RunningResource:
         self._watch = watch
         self._supply = supply
         self._after = _scanning_earlier(supply, after)
-        self._on_accepted = context.on_accepted
-        self._before_first = context.before_first
-        self._kubelet = context.kubelet
+        self._context = context.registration
         self._metrics = context.metrics
         self._log = context.log
         self._refused = ProblemLog(context.log, "registration failed; will retry", clock=time.monotonic)
-        self._vacancy = Vacancy(service.resource, context.others, on_change=self._served_elsewhere_changed)
+        self._vacancy = Vacancy(
+            service.resource, self._context.others, on_change=self._served_elsewhere_changed
+        )
         self._rival = Rival(clock=context.clock)
         self._registrar = Registrar(
             service,
@@ -151,10 +151,8 @@ class RunningResource:
 
         The kubelet notices nothing.
         """
-        self._on_accepted = context.on_accepted
-        self._before_first = context.before_first
-        self._kubelet = context.kubelet
-        self._vacancy.others = context.others
+        self._context = context.registration
+        self._vacancy.others = self._context.others
         # The new ``Node`` has seen no Allocate call for the devices that pods already hold. That must not
         # count as a sign of another plugin.
         self._rival.registered()
@@ -315,19 +313,20 @@ class RunningResource:
         A kubelet before 1.37 disconnects the newest plugin of a resource when any of the resource's streams
         ends.
         """
-        if self._kubelet is None or self._kubelet.falls_back:
+        kubelet = self._context.kubelet
+        if kubelet.falls_back:
             return
         async with sparing_returned_plugin(
             self._watch.directory,
             self._service.resource,
-            pod_resources=self._kubelet.pod_resources_socket,
-            is_older_kubelet=bool(self._kubelet.version()),
+            pod_resources=kubelet.pod_resources_socket,
+            is_older_kubelet=bool(kubelet.version()),
         ):
             await _end(registering)
 
     async def _until_ready(self) -> None:
-        if self._before_first is not None:
-            await self._before_first()
+        if self._context.before_first is not None:
+            await self._context.before_first()
         # Do not wait if a vendor plugin is connected to numaplace. The healthy devices that the kubelet
         # reports may then come from that same plugin, so they do not show that a competing plugin exists.
         await self._vacancy.wait(unless=lambda: self._supply.external and not self._supply.away)
@@ -351,7 +350,7 @@ class RunningResource:
             self._rival.registered()
             self._refused.ended()
             self._log.info("registered", resource=resource, endpoint=detail)
-            self._on_accepted()
+            self._context.on_accepted()
         else:
             if self._front is not None:
                 self._front.refusal = _SOCKET_TOKEN.sub("", detail)

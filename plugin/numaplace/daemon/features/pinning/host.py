@@ -14,7 +14,7 @@ from numaplace.adapters.host.files import collecting_read_errors
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.host.machine import Machine, read_machine
 from numaplace.adapters.kubelet.config.read import KubeletSettings
-from numaplace.config.placement import placement_settings
+from numaplace.config.placement import allocation_settings
 from numaplace.config.schema import Config, NriMode
 from numaplace.core.model.names import MEMORY
 from numaplace.core.pinning.allocator import Allocator
@@ -52,7 +52,7 @@ async def read_allocator(config: Config, state: HostState) -> Allocator:
 
     Raises ``InputError`` if the settings are invalid for this node.
     """
-    host, settings = config.host, placement_settings(config)
+    host, settings = config.host, allocation_settings(config)
     cpus = await in_thread(partial(read_cpu_topology, host.sysfs, procfs=host.procfs), name="CPU topology")
     if state.reserved_cpus:
         settings = replace(settings, reserved_cpus=parse_cpulist(state.reserved_cpus))
