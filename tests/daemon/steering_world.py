@@ -25,7 +25,7 @@ from numaplace.daemon.features.steering.context import SteeringContext
 from numaplace.daemon.features.steering.controller import SteeringController
 from numaplace.daemon.features.steering.report import SteeringReport
 from numaplace.daemon.features.steering.settings import Settings
-from numaplace.daemon.features.steering.suspension import BreakerBox
+from numaplace.daemon.features.steering.suspension import CircuitBreaker
 from numaplace.daemon.features.steering.times import Times
 from numaplace.daemon.features.steering.turns import planner
 from numaplace.daemon.kubelet_probe import KnownKubelet, KubeletProbe
@@ -127,7 +127,7 @@ class World:
             clock=lambda: self.now,
             times=Times(),
         )
-        self.steerer = SteeringController(context, checkpoint=self.checkpoint, breaker=BreakerBox())
+        self.steerer = SteeringController(context, checkpoint=self.checkpoint, breaker=CircuitBreaker())
         self.steerer.start()
 
     async def __aenter__(self):

@@ -30,7 +30,7 @@ async def test_decisions_have_the_list_and_the_spec(site, monkeypatch, client):
 async def test_the_topology_for_the_next_container_is_delivered(root, monkeypatch):
     site = gpu_site(root)
     async with gated(site, deadline=DEADLINE) as served:
-        board = served.steerer.context.resources()[GPU].board
-        monkeypatch.setattr(board, "delivered", starved(board.delivered, STARVED_SECONDS))
+        broadcaster = served.steerer.context.resources()[GPU].broadcaster
+        monkeypatch.setattr(broadcaster, "delivered", starved(broadcaster.delivered, STARVED_SECONDS))
         assert await bind(site, served, spec("two", box("a"), box("b"))) == [0, 1]
         assert served.count("numaplace_steering_failures_total") == 0

@@ -71,7 +71,7 @@ class Decision:
 
 
 @dataclass(frozen=True, slots=True)
-class Landing:
+class AdmittedPod:
     """Where one pod was placed, according to PodResources. ``why`` has the reason for each resource.
 
     ``decisions`` is empty if the kubelet chose alone.
@@ -88,12 +88,12 @@ class Landing:
 class DemoRun:
     """The result of the run with one ``DemoSetting``, which is a strategy with its weights.
 
-    ``landings`` says where each arriving pod was placed. ``held`` counts the devices of all pods at the end
+    ``admitted`` says where each arriving pod was placed. ``held`` counts the devices of all pods at the end
     of the run.
     """
 
     setting: DemoSetting
-    landings: tuple[Landing, ...]
+    admitted: tuple[AdmittedPod, ...]
     held: Held
 
 
@@ -143,8 +143,8 @@ async def _run(setting: DemoSetting, root: Path) -> DemoRun:
                 await _registered(kubelet, daemon, resource, count=2 * count)
             for pod in RUNNING:
                 await kubelet.admit(pod.spec, affinity=1 << (pod.running_on or 0))
-            landings = [await _admit_pod(pod, kubelet, daemon, client=client) for pod in ARRIVING]
-            return DemoRun(setting, tuple(landings), await _held(client))
+            admitted = [await _admit_pod(pod, kubelet, daemon, client=client) for pod in ARRIVING]
+            return DemoRun(setting, tuple(admitted), await _held(client))
         finally:
             await client.close()
 
@@ -173,7 +173,7 @@ async def _registered(
 
 async def _admit_pod(
     pod: DemoPod, kubelet: KubeletEmulator, daemon: DaemonProcess, *, client: PodResources
-) -> Landing:
+) -> AdmittedPod:
     before = await _held(client)
     admission = await kubelet.admit(pod.spec, resource_order=(GPU, VF))
     if not admission.admitted:
@@ -188,7 +188,7 @@ async def _admit_pod(
             scores = {tuple(one["numa"]): one["score"] for one in candidates}
             decisions.append(Decision(call, before, scores, after))
     nodes, devices = await _read_back(client, pod.spec.key)
-    return Landing(pod, nodes, devices, why, tuple(decisions))
+    return AdmittedPod(pod, nodes, devices, why, tuple(decisions))
 
 
 def _full_nodes_text(held: Held, resource: ResourceName) -> str:

@@ -14,11 +14,11 @@ RESOURCE = "example.com/widget"
 
 
 class Handler:
-    """Publishes its devices through ``board``, prefers the last ids, and allocates any id ever published."""
+    """Publishes its devices, prefers the last ids, and allocates any id ever published."""
 
     def __init__(self, *ids: str, resource: str = RESOURCE) -> None:
         self.resource = resource
-        self.board = DeviceListBroadcaster(DeviceList(1, tuple(Device(one) for one in ids)))
+        self.broadcaster = DeviceListBroadcaster(DeviceList(1, tuple(Device(one) for one in ids)))
         self.prefer: Callable[..., object] = lambda available, must, size: sorted(available)[-size:]
         self.edits: dict[str, ContainerEdits] = {}
         self.reply: dp.AllocateResponse | None = None
@@ -30,10 +30,10 @@ class Handler:
     def publish(self, *devices: Device | str) -> None:
         new = [Device(one) if isinstance(one, str) else one for one in devices]
         self.known.update(one.id for one in new)
-        self.board.publish(self.board.current.replaced_by(new))
+        self.broadcaster.publish(self.broadcaster.current.replaced_by(new))
 
     def following(self):
-        return self.board.following()
+        return self.broadcaster.following()
 
     def begin_preference(self):
         return self.preferred

@@ -30,18 +30,18 @@ async def served():
 
 
 async def test_nothing_is_waited_for_without_a_stream():
-    board = DeviceListBroadcaster(DeviceList(1))
-    board.publish(board.current.replaced_by([Device("a")]))
-    assert await board.delivered(0.01)
+    broadcaster = DeviceListBroadcaster(DeviceList(1))
+    broadcaster.publish(broadcaster.current.replaced_by([Device("a")]))
+    assert await broadcaster.delivered(0.01)
 
 
 async def test_a_list_is_delivered_once_the_stream_has_written_it(served):
     handler, stub = served
     stream = stub.ListAndWatch(dp.Empty())
     await stream.read()
-    assert await handler.board.delivered(5)
+    assert await handler.broadcaster.delivered(5)
     handler.publish("a")
-    assert await handler.board.delivered(5)
+    assert await handler.broadcaster.delivered(5)
     assert [one.ID for one in (await stream.read()).devices] == ["a"]
 
 
@@ -51,27 +51,27 @@ async def test_every_open_stream_counts(served):
     for stream in streams:
         await stream.read()
     handler.publish("c", "d")
-    assert await handler.board.delivered(5)
+    assert await handler.broadcaster.delivered(5)
     for stream in streams:
         assert [one.ID for one in (await stream.read()).devices] == ["c", "d"]
         stream.cancel()
-    await until(lambda: not handler.board.followed)
+    await until(lambda: not handler.broadcaster.followed)
 
 
 async def test_a_stream_that_does_not_write_is_waited_for_in_vain():
-    board = DeviceListBroadcaster(DeviceList(1))
-    with board.following() as follower:
-        assert not await board.delivered(0.01)
-        board.written(follower, 1)
-        assert await board.delivered(0.01)
-        board.publish(board.current.replaced_by([Device("a")]))
-        assert not await board.delivered(0.01)
-        waiting = asyncio.create_task(board.delivered(5))
+    broadcaster = DeviceListBroadcaster(DeviceList(1))
+    with broadcaster.following() as follower:
+        assert not await broadcaster.delivered(0.01)
+        broadcaster.written(follower, 1)
+        assert await broadcaster.delivered(0.01)
+        broadcaster.publish(broadcaster.current.replaced_by([Device("a")]))
+        assert not await broadcaster.delivered(0.01)
+        waiting = asyncio.create_task(broadcaster.delivered(5))
         await asyncio.sleep(0)
-        board.written(follower, 2)
+        broadcaster.written(follower, 2)
         assert await waiting
-        board.publish(board.current.replaced_by([]))
-        waiting = asyncio.create_task(board.delivered(5))
+        broadcaster.publish(broadcaster.current.replaced_by([]))
+        waiting = asyncio.create_task(broadcaster.delivered(5))
         await asyncio.sleep(0)
     assert await waiting, "a stream that has ended is not waited for"
 
@@ -80,5 +80,7 @@ async def test_a_list_that_is_sent_again_unchanged_counts_as_written(served):
     handler, stub = served
     stream = stub.ListAndWatch(dp.Empty())
     await stream.read()
-    handler.board.publish(DeviceList(handler.board.current.version + 1, handler.board.current.devices))
-    assert await handler.board.delivered(5)
+    handler.broadcaster.publish(
+        DeviceList(handler.broadcaster.current.version + 1, handler.broadcaster.current.devices)
+    )
+    assert await handler.broadcaster.delivered(5)

@@ -96,7 +96,9 @@ async def test_any_use_of_streams(short_dir) -> None:
         channels = [open_channel(server.path)]
         stream = channels[0].unary_stream(SERVICE + "ListAndWatch")(b"")
         now = pb.ListAndWatchResponse.FromString(await asyncio.wait_for(stream.read(), 10))
-        assert [device.ID for device in now.devices] == [one.id for one in handler.board.current.devices]
+        assert [device.ID for device in now.devices] == [
+            one.id for one in handler.broadcaster.current.devices
+        ]
     finally:
         for channel in channels:
             await channel.close()

@@ -152,11 +152,11 @@ async def test_a_change_between_two_streams_is_not_lost(served):
 async def test_a_list_that_says_the_same_is_not_sent_again(served):
     stream = served.watch()
     await stream.read()
-    same = served.handler.board.current
-    served.handler.board.publish(DeviceList(same.version + 1, same.devices))
+    same = served.handler.broadcaster.current
+    served.handler.broadcaster.publish(DeviceList(same.version + 1, same.devices))
     hidden = tuple(Device(one.id, group="other") for one in same.devices)
-    served.handler.board.publish(DeviceList(same.version + 2, hidden))
-    await asyncio.wait_for(served.handler.board.wait_change(same.version + 1), 10)
+    served.handler.broadcaster.publish(DeviceList(same.version + 2, hidden))
+    await asyncio.wait_for(served.handler.broadcaster.wait_change(same.version + 1), 10)
     served.handler.publish("d0")
     assert ids_of(await stream.read()) == ["d0"]
 

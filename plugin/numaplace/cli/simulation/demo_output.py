@@ -14,7 +14,7 @@ from numaplace.cli.output.slots import FREE, Slots, draw
 from numaplace.cli.output.table import BOLD, paint, render_table
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.ranges import ranges
-from numaplace.demo.run import DemoRun, Held, Landing
+from numaplace.demo.run import AdmittedPod, DemoRun, Held
 from numaplace.demo.story import ARRIVING, PER_NODE, RUNNING, VF
 
 INTRODUCTION = """\
@@ -52,7 +52,7 @@ def conclusion(goals: Mapping[str, DemoRun]) -> str:
 
 
 def _split(run: DemoRun) -> list[str]:
-    return [landing.pod.name for landing in run.landings if len(landing.nodes) > 1]
+    return [placed.pod.name for placed in run.admitted if len(placed.nodes) > 1]
 
 
 def _slots(run: DemoRun) -> Slots:
@@ -65,8 +65,8 @@ def _slots(run: DemoRun) -> Slots:
 
 def first_decision(run: DemoRun, *, colour: bool) -> str:
     """Return the steps of the first GetPreferredAllocation call in a run with a goal."""
-    landing = run.landings[0]
-    decision = landing.decisions[0]
+    placed = run.admitted[0]
+    decision = placed.decisions[0]
     call = decision.call
     scores = ", ".join(f"NUMA {ranges(nodes)} scores {one}" for nodes, one in sorted(decision.scores.items()))
     asked = f"{call.size} of {len(call.available)} available {call.resource}"
@@ -74,10 +74,10 @@ def first_decision(run: DemoRun, *, colour: bool) -> str:
         ("1. The kubelet calls", f"GetPreferredAllocation for {asked}"),
         ("2. PodResources List", _in_use(decision.before, call.resource)),
         ("3. The daemon scores", f"{scores} (the percentage in use, at least 1)"),
-        ("4. The daemon responds", f"{', '.join(call.answer)}, on NUMA {ranges(landing.nodes)}"),
+        ("4. The daemon responds", f"{', '.join(call.answer)}, on NUMA {ranges(placed.nodes)}"),
         ("5. PodResources List", _in_use(decision.after, call.resource)),
     )
-    title = f"One decision: the pod {landing.pod.name} under {run.setting.title} ({run.setting.strategy})"
+    title = f"One decision: the pod {placed.pod.name} under {run.setting.title} ({run.setting.strategy})"
     return f"{paint(title, BOLD, colour=colour)}\n{render_table(('STEP', 'CONTENT'), steps, colour=colour)}\n"
 
 
@@ -93,22 +93,22 @@ def _in_use(held: Held, resource: ResourceName) -> str:
 
 def run_table(run: DemoRun, *, colour: bool) -> str:
     rows = []
-    for landing in run.landings:
-        first = (landing.pod.name, _request(landing), _nodes(landing))
-        for resource, reason in landing.why.items():
+    for placed in run.admitted:
+        first = (placed.pod.name, _request(placed), _nodes(placed))
+        for resource, reason in placed.why.items():
             short = resource.partition("/")[2]
-            rows.append((*first, f"{short}: {reason}" if len(landing.why) > 1 else reason))
+            rows.append((*first, f"{short}: {reason}" if len(placed.why) > 1 else reason))
             first = ("", "", "")
     table = render_table(("POD", "REQUEST", "NUMA", "REASON"), rows, colour=colour)
     return f"{paint(run.setting.title, BOLD, colour=colour)}\n{table}\n"
 
 
-def _request(landing: Landing) -> str:
-    return " + ".join(f"{count} {name.partition('/')[2]}" for name, count in landing.pod.devices.items())
+def _request(placed: AdmittedPod) -> str:
+    return " + ".join(f"{count} {name.partition('/')[2]}" for name, count in placed.pod.devices.items())
 
 
-def _nodes(landing: Landing) -> str:
-    return ranges(landing.nodes) + (" (split)" if len(landing.nodes) > 1 else "")
+def _nodes(placed: AdmittedPod) -> str:
+    return ranges(placed.nodes) + (" (split)" if len(placed.nodes) > 1 else "")
 
 
 def run_document(run: DemoRun) -> dict[str, Any]:
@@ -118,12 +118,12 @@ def run_document(run: DemoRun) -> dict[str, Any]:
         "weights": run.setting.weights,
         "pods": [
             {
-                "name": landing.pod.name,
-                "requests": dict(landing.pod.devices),
-                "numaNodes": list(landing.nodes),
-                "devices": {name: list(ids) for name, ids in landing.devices.items()},
-                "why": dict(landing.why),
+                "name": placed.pod.name,
+                "requests": dict(placed.pod.devices),
+                "numaNodes": list(placed.nodes),
+                "devices": {name: list(ids) for name, ids in placed.devices.items()},
+                "why": dict(placed.why),
             }
-            for landing in run.landings
+            for placed in run.admitted
         ],
     }

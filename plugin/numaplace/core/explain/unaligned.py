@@ -31,7 +31,7 @@ from numaplace.core.state.requester import Requester
 from numaplace.core.state.snapshot import Snapshot
 
 
-def landing_mask(
+def predicted_mask(
     model: KubeletModel,
     wanted: Request,
     *,

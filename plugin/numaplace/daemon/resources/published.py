@@ -23,13 +23,13 @@ class PublishedTopology:
     def __init__(self, resource: ResourceName, *, clock: Callable[[], float]) -> None:
         self._resource = resource
         self._clock = clock
-        self.board = DeviceListBroadcaster()
+        self.broadcaster = DeviceListBroadcaster()
         self.hidden = HiddenDevices()
         self.real_devices: tuple[Device, ...] = ()
         """The devices with their real NUMA nodes, even if those NUMA nodes are withheld."""
 
     def devices(self) -> DeviceList:
-        return self.board.current
+        return self.broadcaster.current
 
     def replace(self, devices: tuple[Device, ...]) -> None:
         self.real_devices = devices
@@ -41,23 +41,25 @@ class PublishedTopology:
         ``withheld`` is a bit mask of NUMA nodes. A device on any of them is published without topology,
         unless it is in use.
         """
-        before = self.board.current
+        before = self.broadcaster.current
         devices = self.real_devices
         if withheld:
             devices = published_devices(devices, in_use=in_use, withheld=withheld)
-        self.board.publish(before.replaced_by(devices))
+        self.broadcaster.publish(before.replaced_by(devices))
         self.hidden.published(self.real_devices, devices, withheld=withheld, now_seconds=self._clock())
-        return self.board.current is not before
+        return self.broadcaster.current is not before
 
     async def delivered(self, timeout_seconds: float) -> bool:
-        return await self.board.delivered(timeout_seconds)
+        return await self.broadcaster.delivered(timeout_seconds)
 
     def shown_by(self, allocatable: Allocatable) -> bool:
         """Return whether the kubelet's allocatable devices match the published list.
 
         The result is also true if the kubelet has no ListAndWatch stream open.
         """
-        return not self.board.followed or is_reported(self._resource, self.board.current.devices, allocatable)
+        return not self.broadcaster.followed or is_reported(
+            self._resource, self.broadcaster.current.devices, allocatable
+        )
 
     def withheld_per_node(self) -> Mapping[int, int]:
         return Counter(node for nodes in self.hidden.now.values() for node in nodes)

@@ -107,7 +107,7 @@ class RunningResource:
     @property
     def registered(self) -> bool:
         """Whether the kubelet has accepted the current server, and has been sent the devices."""
-        return self._endpoint.registered and self._service.board.shown
+        return self._endpoint.registered and self._service.broadcaster.shown
 
     @property
     def is_provisional(self) -> bool:

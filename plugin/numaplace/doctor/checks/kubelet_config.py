@@ -12,6 +12,7 @@ from numaplace.adapters.kubelet.versions import untested_text
 from numaplace.config.yamlfile.kubernetes_fields import KUBELET_CONFIGURATION
 from numaplace.config.yamlfile.readers import did_you_mean
 from numaplace.core.model.prices import KUBELET_STEPS
+from numaplace.core.steering.remedies import ALLOW_CONFIGZ
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.doctor.checks.cpus import STATIC as _STATIC_CPU
 from numaplace.doctor.checks.cpus import cpus_beside_devices
@@ -108,10 +109,8 @@ def _without_settings(facts: Facts) -> Finding:
         "file-unreadable",
         "the kubelet's configuration cannot be read, so its Topology Manager policy is not known",
         kubelet.problem,
-        "allow get of nodes/configz and connections to the kubelet's port (kubelet 1.33 or newer), and for a "
-        "self-signed kubelet create of serviceaccounts/token (docs/security.md#the-kubelets-port); or name "
-        "the file with --kubelet-config or kubelet.configFile (ps -C kubelet -o args shows its --config); in "
-        "a container also mount it, as the Helm chart does",
+        f"{ALLOW_CONFIGZ}; or name the file with --kubelet-config or kubelet.configFile (ps -C kubelet -o "
+        "args shows its --config); in a container also mount it, as the Helm chart does",
     )
 
 

@@ -100,8 +100,8 @@ async def test_an_empty_first_list_does_not_reach_the_kubelet(relay: RelaySite) 
         plugin = await relay.vendor(INTEL)
         await relay.at_kubelet(INTEL.resource)
         seen: list[int] = []
-        board = served.service(INTEL.resource).board
-        watching = asyncio.ensure_future(_lengths(board, seen))
+        broadcaster = served.service(INTEL.resource).broadcaster
+        watching = asyncio.ensure_future(_lengths(broadcaster, seen))
         plugin.crash(Exit(1, "restarted"))
         await until(lambda: plugin.exited)
         plugin.start()
@@ -111,10 +111,10 @@ async def test_an_empty_first_list_does_not_reach_the_kubelet(relay: RelaySite) 
         assert set(seen) <= {8}
 
 
-async def _lengths(board, seen):
-    current = board.current
+async def _lengths(broadcaster, seen):
+    current = broadcaster.current
     while True:
-        current = await board.wait_change(current.version)
+        current = await broadcaster.wait_change(current.version)
         seen.append(len(current.devices))
 
 

@@ -9,7 +9,7 @@ import pytest
 from cluster_site import NODE, created, env_of, known
 from daemon_site import GPU, LIMIT_SECONDS, VF, Clock, RecordedLog, Served, http_anywhere, until
 from gated_site import TIMES, box, ended, gate_settings, gated_daemon, homes, in_turn, spec, steered_turn
-from numaplace.daemon.features.steering.suspension import BreakerBox
+from numaplace.daemon.features.steering.suspension import CircuitBreaker
 from numaplace.daemon.features.steering.turns import planner
 from numaplace.daemon.features.steering.turns.calls import Calls
 from numaplace.daemon.node import Node
@@ -82,10 +82,10 @@ async def test_a_reload_keeps_the_breaker_open(site, api):
 
 async def test_a_new_start_with_another_configuration_keeps_it_open_too(site):
     clock = Clock()
-    breaker = BreakerBox(1, clock() + 60, "default/refused")
+    breaker = CircuitBreaker(1, clock() + 60, "default/refused")
     log, metrics = RecordedLog(), Metrics(version="test", clock=clock)
     config = site.config(**gate_settings(site, http=http_anywhere()))
-    node = Node(config, metrics=metrics, log=log, clock=clock, box=breaker, times=TIMES)
+    node = Node(config, metrics=metrics, log=log, clock=clock, breaker=breaker, times=TIMES)
     async with node.running():
         served = Served(node, metrics, log, clock)
         await until(lambda: served.registered and reasons(served) == {"held-off-after-a-refusal"})
@@ -174,7 +174,7 @@ async def test_podresources_that_does_not_answer_costs_no_pod(site):
 async def test_a_stream_that_takes_nothing_does_not_hold_up_an_allocate(site):
     async with gated_daemon(site, deadline="200ms") as served:
         await steered_turn(site, served)
-        with served.service(GPU).board.following():
+        with served.service(GPU).broadcaster.following():
             assert homes(await site.kubelet.admit(spec("second"))) == [1]
             assert served.count(FAILURES, reason="deadline") == 1
             await until(lambda: hidden(site, GPU) == set())

@@ -910,14 +910,14 @@ async def test_a_kubelet_that_restarts_in_a_turn_gets_the_topology_of_running_po
     async with gated(site) as served:
         await site.kubelet.admit(gpus("running", 1))
         assert (await turn(served, spec("new")))["numaNodes"] == [1]
-        board, first_lists = served.service(GPU).board, []
+        broadcaster, first_lists = served.service(GPU).broadcaster, []
 
-        def following(follow=board.following):
-            first_lists.append(board.current.devices)
+        def following(follow=broadcaster.following):
+            first_lists.append(broadcaster.current.devices)
             return follow()
 
-        board.following = following
-        assert not any(one.nodes == (0,) for one in board.current.devices)
+        broadcaster.following = following
+        assert not any(one.nodes == (0,) for one in broadcaster.current.devices)
         await site.kubelet.restart()
         await until(lambda: first_lists)
         assert all(one.nodes for one in first_lists[0])

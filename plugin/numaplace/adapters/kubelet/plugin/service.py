@@ -85,8 +85,8 @@ _Context = aio.ServicerContext[Any, Any]
 class PluginHandler(Protocol):
     """Makes the decisions for one resource. It is called on the event loop, by several RPCs at a time.
 
-    ``board`` has the device list to publish. The service enters the context manager ``following`` for as long
-    as a ListAndWatch stream is open.
+    ``broadcaster`` has the device list to publish. The service enters the context manager ``following`` for
+    as long as a ListAndWatch stream is open.
     """
 
     @property
@@ -97,7 +97,7 @@ class PluginHandler(Protocol):
         """The options for Register and GetDevicePluginOptions. The kubelet uses the latter."""
 
     @property
-    def board(self) -> DeviceListBroadcaster: ...
+    def broadcaster(self) -> DeviceListBroadcaster: ...
 
     def following(self) -> AbstractContextManager[StreamCursor]: ...
 
@@ -164,7 +164,7 @@ class DevicePluginService:
     def drain(self) -> None:
         """End all open streams without another message. Streams that open later end at once."""
         self._draining = True
-        self._handler.board.wake()
+        self._handler.broadcaster.wake()
 
     async def drain_between_calls(
         self, timeout_seconds: float, divert: Callable[[], Awaitable[bool]]
@@ -235,7 +235,7 @@ class DevicePluginService:
                 if message != sent and self._in_front is None:
                     sent = message
                     yield message
-                self._handler.board.written(cursor, current.version)
+                self._handler.broadcaster.written(cursor, current.version)
 
     async def GetPreferredAllocation(  # noqa: N802
         self, _requests: object, context: _Context
@@ -334,10 +334,10 @@ class DevicePluginService:
         For a new stream, ``current`` is ``None``, and the latest list is returned at once. Otherwise this
         waits until the list differs from ``current``, or until ``drain`` is called.
         """
-        board = self._handler.board
+        broadcaster = self._handler.broadcaster
         if current is None:
-            return board.current
-        return await board.wait_change(current.version, ended=lambda: self._draining)
+            return broadcaster.current
+        return await broadcaster.wait_change(current.version, ended=lambda: self._draining)
 
     def _cached_message(self, devices: DeviceList) -> pb.ListAndWatchResponse:
         """Return the list's message. It is built once, and all streams share it."""
