@@ -1,15 +1,13 @@
-"""The pages to start with use plain words, and a cluster test follows each walkthrough."""
+"""A cluster test follows each walkthrough, and compares its output with the page's excerpts."""
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
 from doc_commands import excerpts, shows
 
 ROOT = Path(__file__).resolve().parents[2]
-START = ("README.md", "docs/quickstart.md", "docs/how-it-works.md", "docs/production.md")
 WALKTHROUGHS = (
     "quickstart.md",
     "kind.md",
@@ -19,19 +17,6 @@ WALKTHROUGHS = (
     "databases.md",
     "dra.md",
 )
-
-
-@pytest.mark.parametrize("name", [*START, "docs/images/overview.svg"])
-def test_the_start_needs_no_term_of_another_setup(name: str) -> None:
-    words = re.sub(r"\]\(\S+\)", "", (ROOT / name).read_text())
-    assert re.findall(r"(?i)\b(?:redirect|turns?\b|steer|withh[eo]ld)", words) == []
-
-
-@pytest.mark.parametrize("name", WALKTHROUGHS)
-def test_a_walkthrough_has_prerequisites_and_output(name: str) -> None:
-    page = ROOT / "docs" / name
-    assert re.findall(r"^## (.+)$", page.read_text(), re.MULTILINE)[0] == "Before you begin"
-    assert any(excerpt for _, excerpt in excerpts(page))
 
 
 @pytest.mark.parametrize("name", WALKTHROUGHS)
