@@ -6,19 +6,13 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from cluster.api import Api
+from cluster.kubelet import Kubelet
 from harness.hardware import Hardware
-
-if TYPE_CHECKING:
-    from cluster.kubelet import Kubelet
 
 IMAGE_REPOSITORY = "localhost/numaplace"
 IMAGE_TAG = "e2e"
-KUBELET_CONFIGURATION = "/var/lib/kubelet/config.yaml"
-"""kubeadm's location for the file, which the local cluster uses too."""
-
 IMAGE = f"{IMAGE_REPOSITORY}:{IMAGE_TAG}"
 
 

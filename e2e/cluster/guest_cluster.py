@@ -15,13 +15,13 @@ from itertools import pairwise
 from pathlib import Path
 
 import yaml
-from cluster.anycluster import IMAGE, KUBELET_CONFIGURATION
+from cluster.anycluster import IMAGE
 from cluster.api import Json
 from cluster.builds import built
 from cluster.controlplane import ADDRESS, SERVICE_ADDRESS, ControlPlane, webhook_control_plane
 from cluster.fresh import IMAGE_REPOSITORY
 from cluster.helm import Helm
-from cluster.kubelet import STATE, WEBHOOK_AUTHORIZATION, is_node_ready, kubelet
+from cluster.kubelet import KUBELET_CONFIGURATION, STATE, WEBHOOK_AUTHORIZATION, is_node_ready, kubelet
 from cluster.manual import Commands
 from cluster.multus_setup import define_attachments, install_multus, start_proxy
 from cluster.nodes import NodeSpec, space

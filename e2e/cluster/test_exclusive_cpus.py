@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from cluster.anycluster import KUBELET_CONFIGURATION
+from cluster.kubelet import KUBELET_CONFIGURATION
 from cluster.testsite import NodeSite, Site
 from harness.flows import run_one_by_one
 from harness.hardware import NVIDIA, VF

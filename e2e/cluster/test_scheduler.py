@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from cluster.anycluster import KUBELET_CONFIGURATION
 from cluster.exporter import OBJECTS, exporting
+from cluster.kubelet import KUBELET_CONFIGURATION
 from cluster.shell import REPOSITORY
 from cluster.testsite import DAEMON_PODS, Site
 from harness.flows import run_one_by_one

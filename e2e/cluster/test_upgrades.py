@@ -16,12 +16,12 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
-from cluster.anycluster import IMAGE, IMAGE_REPOSITORY, IMAGE_TAG, KUBELET_CONFIGURATION
+from cluster.anycluster import IMAGE, IMAGE_REPOSITORY, IMAGE_TAG
 from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.exporter import OBJECTS
 from cluster.helm import Helm
-from cluster.kubelet import POD_RESOURCES, kubelet
+from cluster.kubelet import KUBELET_CONFIGURATION, POD_RESOURCES, kubelet
 from cluster.large_node import ALL, TOPOLOGY, large_node
 from cluster.runtime import DEBIANS_VERSION
 from cluster.shell import Bash
