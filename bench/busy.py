@@ -15,9 +15,7 @@ MAX_MISPLACED_PERCENT = 1.0
 MAX_CPU_RATIO = 4.5
 """Beside a relay that only forwards bytes. A starved daemon's delay is proportional to its CPU time."""
 MAX_ADDED_MS = {"250m": 200.0}
-"""For the request of a new installation, beside plugins that never wait for a CPU."""
-MAX_TIME_RATIO = 1.5
-"""For the request that ``doctor`` advises, beside plugins with their own small requests."""
+"""For the request that ``doctor`` advises, beside plugins that never wait for a CPU."""
 
 
 def measure_busy() -> Iterator[Row]:
@@ -37,9 +35,7 @@ def measure_busy() -> Iterator[Row]:
                 f"{name}: CPU time for a pod, beside a bare relay", "ms", *values, max_ratio=MAX_CPU_RATIO
             )
         elif kind == "weighted":
-            yield Row(
-                f"{name}: a pod's start, plugins with real weights", "ms", *values, max_ratio=MAX_TIME_RATIO
-            )
+            yield Row(f"{name}: a pod's start, plugins with real weights", "ms", *values)
         else:
             ours, alone = values
             limit = alone + MAX_ADDED_MS[request] if request in MAX_ADDED_MS else None

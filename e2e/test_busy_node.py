@@ -18,7 +18,7 @@ from numaplace.doctor.checks.daemon import LEAST_STARVED
 
 ROUNDS = int(os.environ.get("NUMAPLACE_E2E_BUSY_ROUNDS", "0"))
 SATURATED_START = os.environ.get("NUMAPLACE_E2E_BUSY_START") == "1"
-"""That adds two minutes, so by default it is left to the cluster's ``test_daemon_pod.py``."""
+"""That adds two minutes, so by default it is left to the cluster's ``test_saturated.py``."""
 CORES = {max(os.sched_getaffinity(0))}
 """The node has one core, so that other tests keep theirs. More cores with a job each give the same share."""
 MEASURED_SIZES = (1, 2, 2, 1, 1, 1)
@@ -80,8 +80,8 @@ def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, r
 def test_figures_of_starts(tools, scratch, logs):
     """The twin and the requests alternate, because a machine's speed drifts by more than the daemon costs."""
     sizes, waves_of_round = MEASURED_SIZES, 2
-    # The slow default comes last, so that the others run within seconds of their twin.
-    requests = {"500m": 500, "250m": 250, "default": DEFAULT_MILLICORES}
+    # The slow default comes last, so that the other runs within seconds of its twin.
+    requests = {"250m": 250, "default": DEFAULT_MILLICORES}
     twin, waves_with = [], defaultdict(list)
     weighted_twin, weighted = [], []
 
@@ -96,12 +96,11 @@ def test_figures_of_starts(tools, scratch, logs):
                 weighted_twin += saturated_waves()
             with node.daemon() as daemon:
                 idle = node.wave(sizes, saturated=False)
-                with node.real_plugin_weights():
-                    node.weights.request_as_with_v2(DAEMON, requests["500m"])
-                    weighted += saturated_waves()
                 for name, request in requests.items():
-                    node.weights.request(DAEMON, request)
+                    node.weights.request_as_with_v2(DAEMON, request)
                     waves_with[name] += saturated_waves()
+                with node.real_plugin_weights():
+                    weighted += saturated_waves()
                 assert daemon.terminate() == 0
 
     def pod_ms(waves):
@@ -115,7 +114,7 @@ def test_figures_of_starts(tools, scratch, logs):
         ours, alone = misplaced_percent(waves), misplaced_percent(twin)
         print(f"\nfigure misplaced_{name}: {ours:.1f} percent (alone {alone:.1f})")
         print(f"figure time_{name}: {pod_ms(waves):.1f} ms (alone {pod_ms(twin):.1f})")
-    print(f"figure weighted_500m: {pod_ms(weighted):.1f} ms (alone {pod_ms(weighted_twin):.1f})")
+    print(f"figure weighted_default: {pod_ms(weighted):.1f} ms (alone {pod_ms(weighted_twin):.1f})")
 
 
 @measurement

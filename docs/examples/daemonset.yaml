@@ -11,14 +11,6 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: privileged # hostPath volumes; the container itself is restricted
 ---
-# Above users' pods, but it evicts none: on a full node, a new daemon waits for room.
-apiVersion: scheduling.k8s.io/v1
-kind: PriorityClass
-metadata:
-  name: numaplace
-value: 1000000000
-preemptionPolicy: Never
----
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -55,7 +47,7 @@ spec:
       labels: {app.kubernetes.io/name: numaplace}
     spec:
       automountServiceAccountToken: false # it does not talk to the API server
-      priorityClassName: numaplace
+      priorityClassName: system-node-critical # on GKE, also apply namespace.yaml
       tolerations:
         - operator: Exists
       securityContext:
@@ -67,7 +59,7 @@ spec:
           args: [run, --config, /etc/numaplace/config.yaml]
           ports:
             - {name: http, containerPort: 9477}
-          # While jobs use every core, the start takes a minute or more at this CPU request.
+          # While jobs use every core, the start takes a minute or more.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
@@ -83,7 +75,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
           resources:
-            requests: {cpu: 20m, memory: 128Mi}
+            requests: {cpu: "0", memory: "0"} # with a request, it would evict pods on full nodes
             limits: {memory: 256Mi}
           securityContext:
             allowPrivilegeEscalation: false

@@ -104,7 +104,7 @@ def test_the_example_files_let_pods_be_created_after_a_release_with_system_class
         "DaemonSet numaplace/numaplace cannot create pods",
         "Deployment numaplace/numaplace-gate cannot create pods",
         "insufficient quota to match these scopes",
-        "priorityClassName to auto",
+        "ResourceQuota of the manual",
     )
     assert "kubectl label node" not in said
     cluster.run("kubectl label namespace numaplace pod-security.kubernetes.io/enforce=baseline")
@@ -130,9 +130,7 @@ def test_pods_that_cannot_be_scheduled_or_started(cluster):
     cluster.set_node({"example.com/team": "a"}, cpu="100m")
     cluster.run("kubectl apply -f docs/examples/namespace.yaml")
     cluster.run(INSTALL)
-    cluster.doctor_says(
-        "node n1: pod numaplace/", "waits for cpu 250m", "untolerated taint", "gate.tolerations"
-    )
+    cluster.doctor_says("untolerated taint", "gate.tolerations")
 
     cluster.set_node(GPU_TAINTS)
     cluster.wait_until_bound(3)
@@ -181,27 +179,6 @@ def lose_node(cluster, name):
     for pod in cluster.api.items(f"{PODS}?fieldSelector=spec.nodeName%3D{name}"):
         status = {"conditions": [{"type": "Ready", "status": "False"}]}
         cluster.api.patch(f"{PODS}/{pod['metadata']['name']}/status", {"status": status})
-
-
-def test_the_printed_remedy_lets_a_rollout_pass_full_nodes(cluster):
-    nodes = ["n1", "n2", "n3", "n4"]
-    for name in nodes[1:]:
-        cluster.add_node(name)
-    for name in nodes:
-        cluster.set_node({}, cpu="400m", name=name)
-    cluster.run("kubectl apply -f docs/examples/namespace.yaml")
-    cluster.run(f"{INSTALL} --set gate.enabled=false")
-    until(lambda: run_pods(cluster, nodes) == [1] * 4, "the daemons", limit_seconds=120)
-
-    upgrade = "helm upgrade numaplace charts/numaplace -n numaplace --reuse-values --set"
-    cluster.run(f"{upgrade} podLabels.a=b")
-    said = cluster.doctor_says("waits for cpu 250m", "maxSurge to 100%")
-    behind = re.findall(r"wait behind them: (.*)", said)[0].split()
-    assert len(behind) == 3
-    for name in behind:
-        cluster.set_node({}, name=name)
-    cluster.run(f"{upgrade} updateStrategy.rollingUpdate.maxSurge=100%")
-    until(lambda: sorted(run_pods(cluster, nodes)) == [1, 2, 2, 2], "the new daemons", limit_seconds=120)
 
 
 def test_the_printed_remedy_ends_a_return_to_observe_beside_a_dead_node(cluster):

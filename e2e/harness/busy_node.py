@@ -119,7 +119,7 @@ class BusyNode:
 
     @contextlib.contextmanager
     def daemon(self, *, saturated_start: bool = False) -> Iterator[Daemon]:
-        """Run the daemon with the chart's CPU request and deadline, from its start on."""
+        """Run the daemon with the chart's deadline, and from its start on with its weight under cgroup v2."""
         settings = {
             "resources": [],
             "relay": {"attach": True},
@@ -140,7 +140,7 @@ class BusyNode:
 
         with self.site.logs.watching("numaplace", daemon.log):
             try:
-                self.weights.request(DAEMON, DEFAULT_MILLICORES)
+                self.weights.request_as_with_v2(DAEMON, DEFAULT_MILLICORES)
                 with self.weights.saturated() if saturated_start else contextlib.nullcontext():
                     daemon.start()
                     self.weights.move(daemon.pid, DAEMON)

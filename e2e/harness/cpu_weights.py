@@ -22,8 +22,8 @@ from harness.process import Process, cpu_seconds_of
 from harness.waiters import until
 
 _MOUNT = Path("/sys/fs/cgroup")
-_IS_V2 = (_MOUNT / "cgroup.controllers").exists()
-_ROOT = _MOUNT if _IS_V2 else _MOUNT / "cpu"
+IS_V2 = (_MOUNT / "cgroup.controllers").exists()
+_ROOT = _MOUNT if IS_V2 else _MOUNT / "cpu"
 _NODE_WEIGHT = 8
 """The node's weight on each of its cores, in ordinary processes. This pushes other tests to other cores."""
 
@@ -66,13 +66,13 @@ class WeightedNode:
                     self.move(int(child), group)
 
     def request(self, group: str, request_millicores: int) -> None:
-        name, convert = ("cpu.weight", weight) if _IS_V2 else ("cpu.shares", shares)
+        name, convert = ("cpu.weight", weight) if IS_V2 else ("cpu.shares", shares)
         (self._directory / group / name).write_text(str(convert(request_millicores)))
 
     def request_as_with_v2(self, group: str, request_millicores: int) -> None:
         """Set a request with cgroup v2's ratio to a job's weight, which favours small requests over v1."""
         self.request(
-            group, request_millicores if _IS_V2 else 1000 * weight(request_millicores) // weight(1000)
+            group, request_millicores if IS_V2 else 1000 * weight(request_millicores) // weight(1000)
         )
 
     def cpu_seconds(self, group: str) -> float:
@@ -104,11 +104,11 @@ def weighted_node(cores: Collection[int]) -> Iterator[WeightedNode]:
     with contextlib.ExitStack() as stack:
         for group in ("", SYSTEM, "kubepods", DAEMON, *PLUGINS, *map(_job, cores)):
             path = directory / group
-            if _IS_V2:
+            if IS_V2:
                 (path.parent / "cgroup.subtree_control").write_text("+cpu")
             path.mkdir()
             stack.callback(until, lambda path=path: _removed(path), f"{path} to be empty")
-        own = directory / ("cpu.weight" if _IS_V2 else "cpu.shares")
+        own = directory / ("cpu.weight" if IS_V2 else "cpu.shares")
         own.write_text(str(int(own.read_text()) * _NODE_WEIGHT * len(cores)))
         node = WeightedNode(directory, cores)
         node.request("kubepods", 1000 * len(cores))
@@ -130,7 +130,7 @@ def throttled(pid: int, limit_millicores: int) -> Iterator[None]:
     group.mkdir()
     try:
         # The default period is 100,000 microseconds.
-        (group / ("cpu.max" if _IS_V2 else "cpu.cfs_quota_us")).write_text(str(100 * limit_millicores))
+        (group / ("cpu.max" if IS_V2 else "cpu.cfs_quota_us")).write_text(str(100 * limit_millicores))
         (group / "cgroup.procs").write_text(str(pid))
         yield
     finally:

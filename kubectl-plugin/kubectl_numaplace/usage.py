@@ -148,7 +148,7 @@ Checks a node: sockets, the kubelet, NUMA nodes, devices, other plugins, the dae
 what to do.
 Also checks the installation: pods that cannot be created, scheduled or started, redirected device
 plugins, the binding gate, fit labels, admission policies, a stalled rollout, and whether an upgrade
-waits for room. Nodes with equal reports are shown together. --verbose also shows the findings that
+evicts a pod. Nodes with equal reports are shown together. --verbose also shows the findings that
 are ok. It changes nothing.
 Exit code 1: there is a problem.""",
     ),

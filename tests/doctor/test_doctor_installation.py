@@ -35,9 +35,6 @@ REDIRECT = policy("mutating", "np-redirect", binding_suffix="-nvidia-app")
 CONFINED, AFFINITY = policy("validating", "np-fit-labels"), policy("mutating", "np-affinity")
 WITH_GATE = [*CONFINED, "webhook np", "probe numaplace gate: ok"]
 OLD_WITH_GATE = [*WITH_GATE, "unserved mutating"]
-DAEMON = ["requests n1 app,cpu=250m,memory=96Mi", "daemon-pod n1 np/np/np app,cpu=250m,memory=96Mi"]
-NODE = ["allocatable n1 node,cpu=4,memory=1Gi,pods=3", *DAEMON]
-FULL = [*NODE, "requests n1 app,cpu=3501m"]
 
 
 async def facts_with(patient, lines, **config):
@@ -90,23 +87,7 @@ async def facts_with(patient, lines, **config):
         ),
         (LABELS | GATE, [*WITH_GATE, "affinity-webhook np"], "", ""),
         (LABELS | GATE, [*WITH_GATE, *AFFINITY, "unread mutating-webhooks"], "", ""),
-        ({}, [*NODE, "requests n1 app,cpu=3500m"], "", ""),
-        ({}, [*NODE, *DAEMON, "requests n1 app,cpu=3500m"], "", ""),
-        ({}, [*NODE, "requests n1 init,cpu=3 app,cpu=3"], "", ""),
-        ({}, [*NODE, "requests n1 sidecar,cpu=1 app,cpu=2600m"], "warning upgrade-waits", "cpu"),
-        ({}, [*NODE, "requests n1 app pod,cpu=3 overhead,cpu=600m"], "warning upgrade-waits", "cpu"),
-        ({}, [*NODE, "requests n1 app,memory=900Mi"], "warning upgrade-waits", "insufficient memory"),
-        ({}, [*NODE, "requests n1 app", "requests n1 app"], "warning upgrade-waits", "insufficient pods"),
-        ({}, [*FULL, "strategy np/np RollingUpdate 10%"], "warning upgrade-waits", "node n1"),
-        (
-            {},
-            [f"{one} preempts" if one == DAEMON[1] else one for one in FULL],
-            "warning upgrade-evicts",
-            "auto",
-        ),
-        ({}, [*FULL, "strategy np/np RollingUpdate 0"], "", ""),
-        ({}, [*FULL, "strategy np/np OnDelete 1"], "", ""),
-        ({}, [*DAEMON, "unread nodes"], "unknown objects-unreadable", "room for an upgrade"),
+        ({}, ["unread nodes"], "unknown objects-unreadable", "the limits of pods"),
         ({}, ["lease x"], "unknown kubectl-plugin-newer", "lease"),
     ],
 )

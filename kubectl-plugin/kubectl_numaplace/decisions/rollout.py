@@ -1,16 +1,15 @@
-"""Whether nodes that are down or full hold up the rollout of a DaemonSet.
+"""Whether the rollout of a DaemonSet stalls on a node that is down, or evicts a pod.
 
 Without ``maxSurge``, the DaemonSet controller (``rollingUpdate``) stops a ready pod only while fewer than
 ``maxUnavailable`` nodes lack one. A dead node always lacks one. With the default of 1, a single dead node
 therefore keeps every old daemon running. A rollout with ``maxSurge`` passes such a node.
-
-On a full node, the new pod stays Pending beside the old one, and counts towards ``maxSurge`` meanwhile.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from kubectl_numaplace.decisions.plugins import VendorsByNode, vendors_on
@@ -29,38 +28,26 @@ class Stall(NamedTuple):
     """A new pod is not Ready on a node that is up, so the new template may be broken."""
 
 
-class Waiting(NamedTuple):
-    """A daemon that waits for room on its node, and the old daemon that serves there meanwhile."""
-
-    new: Daemon
-    old: Daemon | None
-
-    @property
-    def fits_instead_of_old(self) -> bool:
-        """Whether it is certain that the old pod's deletion makes room."""
-        old, new = self.old, self.new
-        return old is not None and all(old.request(name) == new.request(name) for name in new.lacking)
-
-
-def find_waiting(daemons: Collection[Daemon]) -> list[Waiting]:
-    running = {(one.namespace, one.daemon_set, one.node): one for one in daemons if one.is_running}
-    waiting = sorted((one for one in daemons if one.waits_for_room), key=lambda one: one.intended_node)
-    return [Waiting(one, running.get((one.namespace, one.daemon_set, one.intended_node))) for one in waiting]
-
-
-def held_back(daemon_set: DaemonSet, daemons: Iterable[Daemon]) -> list[str]:
-    """Return the nodes that get no new pod, because the waiting ones use up ``maxSurge``."""
-    pods = _pods_of(daemon_set, daemons)
-    surging = [one for one in find_waiting(pods) if one.old]
-    if not 0 < _pod_count(daemon_set.max_surge, daemon_set) <= len(surging):
-        return []
-    begun = {pod.intended_node for pod in pods if pod.generation == daemon_set.generation}
-    return sorted({pod.node for pod in pods if pod.is_running} - begun)
+def at_pod_limit(
+    nodes: Iterable[Node],
+    pods_by_node: Mapping[str, int],
+    daemons: Iterable[Daemon],
+    daemon_sets: Iterable[DaemonSet],
+) -> list[str]:
+    """Return the nodes that cannot hold a second daemon pod. An unknown DaemonSet is taken to surge."""
+    stops_first = {(one.namespace, one.name) for one in daemon_sets if not _surges(one)}
+    copies = Counter((one.node, (one.namespace, one.daemon_set)) for one in daemons if not one.has_ended)
+    # During a rollout, a node's count of pods already includes the second daemon.
+    needed = {node: 2 - count for (node, owner), count in copies.items() if owner not in stops_first}
+    return sorted(
+        node.name
+        for node in nodes
+        if node.name in needed and pods_by_node.get(node.name, 0) + needed[node.name] > node.max_pods
+    )
 
 
 def can_stall(daemon_set: DaemonSet) -> bool:
-    surges = _pod_count(daemon_set.max_surge, daemon_set) > 0
-    return daemon_set.is_rolling_out and daemon_set.strategy == "RollingUpdate" and not surges
+    return daemon_set.is_rolling_out and daemon_set.strategy == "RollingUpdate" and not _surges(daemon_set)
 
 
 def find_stall(daemon_set: DaemonSet, daemons: Iterable[Daemon], down_nodes: Collection[str]) -> Stall | None:
@@ -86,6 +73,10 @@ def restarts_after_exit(nodes: Iterable[Node], names: Collection[str]) -> Vendor
         for node in nodes
         if node.name in names and node.needs_hand_back and NVIDIA in vendors_on(node)
     }
+
+
+def _surges(daemon_set: DaemonSet) -> bool:
+    return daemon_set.strategy == "RollingUpdate" and _pod_count(daemon_set.max_surge, daemon_set) > 0
 
 
 def _pods_of(daemon_set: DaemonSet, daemons: Iterable[Daemon]) -> list[Daemon]:

@@ -11,7 +11,6 @@ from collections.abc import Iterable
 from kubectl_numaplace.console import printable
 from kubectl_numaplace.records.daemons import NODE_TERMS
 from kubectl_numaplace.records.fields import Json, condition, each, field, mapping, name_of, namespace_of
-from kubectl_numaplace.records.requests import is_sidecar
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _DEFAULT_SCHEDULER = "default-scheduler"
@@ -67,7 +66,7 @@ def pod_line(pod: Json) -> str:
         resources=_resources(containers),
         init_resources=_resources(init_containers),
         init_names=_names(init_containers),
-        sidecar_names=_names(filter(is_sidecar, init_containers)),
+        sidecar_names=_names(one for one in init_containers if one.get("restartPolicy") == "Always"),
         pod_requests=_json(pod, "spec.resources.requests"),
         overhead=_json(pod, "spec.overhead"),
         node_selector=_json(pod, "spec.nodeSelector"),

@@ -19,6 +19,11 @@ def address_line(daemon: Daemon, reader: Daemon) -> str:
     return f"{daemon.node} http://{host}:{daemon.port}"
 
 
+def release_line(daemon: Daemon) -> str:
+    """Tell ``assess``, after the separator, which Helm release its command has to name."""
+    return f"daemon-pod {daemon.node} {daemon.namespace}/{daemon.daemon_set}/{daemon.release}"
+
+
 def state_line(node: str, state: Result) -> str:
     """Take the result of ``numaplace state``."""
     if state.out.startswith("{"):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
@@ -20,12 +19,9 @@ from kubectl_numaplace.records.fields import (
     namespace_of,
     value_of,
 )
-from kubectl_numaplace.records.requests import limits_of, requests_of
 
 GENERATION_LABEL = "pod-template-generation"
 _GENERATION_ANNOTATION = "deprecated.daemonset.template.generation"
-_LACKING = re.compile(r"Insufficient ([\w./-]*\w)|Too many (pods)")
-"""The scheduler's reasons for a full node (``noderesources.fitsRequest``)."""
 NODE_TERMS = "spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms"
 
 
@@ -53,25 +49,12 @@ class Daemon:
     """False in a crash loop, in which the phase is still Running."""
     has_restarted: bool
     obstacles: tuple[str, ...]
-    eviction: str
-    """Why the kubelet has evicted or refused the pod under pressure; empty if it has not."""
-    preempts: bool
-    """Whether its priority class lets the scheduler evict ordinary pods for it."""
-    lacking: tuple[str, ...]
-    """The resources of which its node has too little left, if it is unscheduled for that reason."""
 
     addresses: tuple[str, ...]
     """``podIP`` first. A dual-stack pod has a second address."""
     port: int
     config_file: str
     mounts_relay: bool
-    requests: str
-    limits: str
-    own_requests: tuple[tuple[str, str], ...]
-    """The requests of the daemon's container."""
-
-    def request(self, resource: str) -> str:
-        return dict(self.own_requests, pods="1").get(resource, "0")
 
     @property
     def is_running(self) -> bool:
@@ -80,10 +63,6 @@ class Daemon:
     @property
     def has_ended(self) -> bool:
         return self.phase in ("Succeeded", "Failed")
-
-    @property
-    def waits_for_room(self) -> bool:
-        return bool(self.lacking) and not (self.preempts or self.is_terminating)
 
     @property
     def node_seems_down(self) -> bool:
@@ -136,9 +115,6 @@ def read_daemon(pod: Json, container_name: str) -> Daemon:
         container_runs="running" in mapping(status, "state"),
         has_restarted=bool(status.get("restartCount") or status.get("lastState")),
         obstacles=tuple(obstacles_of(pod)),
-        eviction=_eviction_of(pod),
-        preempts=field(pod, "spec.priority", 0) > 0 and field(pod, "spec.preemptionPolicy", "") != "Never",
-        lacking=lacking_in(condition(pod, "PodScheduled").get("message", "")),
         addresses=tuple(one["ip"] for one in each(pod, "status.podIPs")) or (field(pod, "status.podIP", ""),),
         port=find(each(container, "ports"), "name", "http").get("containerPort", 0),
         config_file=value_of("--config", each(container, "args")),
@@ -146,9 +122,6 @@ def read_daemon(pod: Json, container_name: str) -> Daemon:
             volume["name"] == "relay" or "/numaplace" in field(volume, "hostPath.path", "")
             for volume in each(pod, "spec.volumes")
         ),
-        requests=requests_of(pod),
-        limits=limits_of(pod),
-        own_requests=tuple(mapping(container, "resources.requests").items()),
     )
 
 
@@ -169,16 +142,6 @@ def obstacles_of(pod: Json) -> Iterator[str]:
         waiting = mapping(status, "state.waiting")
         if waiting and waiting.get("reason") not in ("ContainerCreating", "PodInitializing"):
             yield f"{subject} cannot start ({waiting.get('reason', '')}): {waiting.get('message', '')}"
-
-
-def lacking_in(message: str) -> tuple[str, ...]:
-    """Return the resources that the scheduler names as used up."""
-    return tuple(dict.fromkeys(map("".join, _LACKING.findall(message))))
-
-
-def _eviction_of(pod: Json) -> str:
-    is_evicted = field(pod, "status.reason", "") == "Evicted"
-    return (field(pod, "status.message", "").strip() or "Evicted") if is_evicted else ""
 
 
 def creation_failures_of(deployment: Json) -> Iterator[str]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
@@ -42,7 +41,7 @@ class Node:
     is_down: bool
     needs_hand_back: bool
     """Before 1.37, an attached daemon that exits must reconnect the kubelet to the vendors' plugins."""
-    allocatable: Mapping[str, str]
+    max_pods: int
     resources: tuple[Resource, ...]
     own_labels: tuple[str, ...]
     """The keys of the labels in numaplace's domains."""
@@ -60,7 +59,7 @@ def read_node(node: Json) -> Node:
         needs_hand_back=bool(
             _KUBELET_WITH_HAND_BACK.match(field(node, "status.nodeInfo.kubeletVersion", ""))
         ),
-        allocatable=allocatable,
+        max_pods=_count(allocatable.get("pods", "0")),
         resources=tuple(
             _resource(name, allocatable=amount, capacity=capacity.get(name, "0"))
             for name, amount in sorted(allocatable.items())

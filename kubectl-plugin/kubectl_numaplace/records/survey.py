@@ -2,26 +2,24 @@
 
 from __future__ import annotations
 
-import sys
-from collections import defaultdict
+from collections import Counter
 
 from kubectl_numaplace.records.daemons import Daemon, read_daemon, runs_daemon
 from kubectl_numaplace.records.fields import Json, field, mapping, name_of
 from kubectl_numaplace.records.plugins import Plugin, read_plugin
-from kubectl_numaplace.records.requests import requests_of
 
 WAIT_LABEL = "numaplace.io/wait-for-alignment"
 
 
 class Survey:
-    """A summary of pods that have not ended. An ordinary pod leaves only its requests."""
+    """A summary of pods that have not ended. An ordinary pod is only counted."""
 
     def __init__(self, daemon_container: str) -> None:
         self._container = daemon_container
         self.daemons: set[Daemon] = set()
         """Of all releases and namespaces."""
         self.plugins: list[Plugin] = []
-        self.requests_by_node: dict[str, list[str]] = defaultdict(list)
+        self.pods_by_node: Counter[str] = Counter()
         self.labelled_to_wait: list[str] = []
 
     def add(self, pod: Json) -> None:
@@ -30,7 +28,7 @@ class Survey:
         node = field(pod, "spec.nodeName", "")
         if not node:
             return
-        self.requests_by_node[node].append(sys.intern(requests_of(pod)))
+        self.pods_by_node[node] += 1
         if runs_daemon(pod, self._container):
             self.add_daemon(pod)
         elif plugin := read_plugin(pod):

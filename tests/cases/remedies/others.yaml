@@ -91,8 +91,6 @@ doctor's tests:
   e2e/cluster/test_guide.py::test_going_back_with_kubectl_apply_leaves_every_node_its_devices:
     [installation fit-labels-abandoned, installation gate-unused, installation plugins-stranded,
      installation redirection-unused]
-  e2e/cluster/test_guide.py::test_doctor_names_the_node_on_which_a_rollout_waits_or_evicts_a_pod:
-    [installation upgrade-evicts, installation upgrade-waits]
   tests/daemon/test_daemon_unknowns.py::test_a_topology_file_must_fit_the_flat_bus:
     [devices pci-bus-flat]
   tests/doctor/test_doctor_devices.py::test_a_whole_card_that_is_left_out_is_named_with_the_key:

@@ -182,9 +182,9 @@ def _starvation(seen: DaemonFact) -> Iterator[Finding]:
             "cpu-starved",
             "the daemon waits for a CPU during admissions, so pods start slowly",
             f"numaplace_starved_decisions_total: {starved:.0f} of {decisions:.0f} decisions since its start",
-            "remove its CPU limit, if any, and raise resources.requests.cpu to 250m or more. "
-            "On a full node, the new daemon waits for that room: see "
-            "docs/troubleshooting.md#the-daemon-is-starved",
+            "remove its CPU limit, if any. If the delay matters, name a class in priorityClassName, and "
+            "raise resources.requests.cpu to 250m. Jobs then get that much less, and on a full node the "
+            "daemon evicts a pod or waits: see docs/troubleshooting.md#the-daemon-is-starved",
         )
 
 

@@ -29,10 +29,10 @@ _PRUNE = "kubectl apply does not delete the objects of earlier values: see docs/
 _NEEDED_FOR = {
     Listing.PODS: (
         "pods of all namespaces",
-        "redirected device plugins, other nodes' fit labels and the room for an upgrade",
+        "redirected device plugins, other nodes' fit labels and their limits of pods",
     ),
     Listing.REDIRECTIONS: ("the chart's policies or DaemonSets", "unused redirections"),
-    Listing.NODES: ("Nodes", "stale fit labels, missing devices and the room for an upgrade"),
+    Listing.NODES: ("Nodes", "stale fit labels, missing devices and the limits of pods"),
     Listing.WEBHOOKS: ("ValidatingWebhookConfigurations", "the binding gate"),
     Listing.MUTATING: ("MutatingAdmissionPolicies", "the policies for the redirection and the affinity"),
     Listing.VALIDATING: ("ValidatingAdmissionPolicies", "the policy that confines the daemons"),
@@ -46,7 +46,6 @@ def installation(facts: Facts) -> Iterator[Finding]:
     yield from _unchecked(objects)
     yield from _not_handed_back(objects)
     yield from _redirections(objects)
-    yield from _room_for_upgrade(objects)
     has_gate = bool(facts.config.gate.service_account)
     yield from _gate(objects, expected=has_gate)
     # A command-line flag of the daemon can enable fit labels, and doctor's configuration does not show that.
@@ -80,7 +79,7 @@ def _unchecked(objects: ClusterObjects) -> Iterator[Finding]:
             "kubectl-plugin-newer",
             "the kubectl plugin has collected objects that this daemon cannot check",
             listed(objects.unknown_keywords),
-            "upgrade the daemons to the plugin's version",
+            "use the same version of the kubectl plugin and the daemons",
         )
 
 
@@ -118,29 +117,6 @@ def _redirections(objects: ClusterObjects) -> Iterator[Finding]:
             f"MutatingAdmissionPolicy {listed(objects.unused_redirections)}",
             f"{_CLEANUP} deletes it. {_PRUNE}",
         )
-
-
-def _room_for_upgrade(objects: ClusterObjects) -> Iterator[Finding]:
-    for rollout in objects.rollouts:
-        if not (rollout.surges and (lacking := rollout.lacking())):
-            continue
-        daemon = rollout.daemon
-        detail = f"insufficient {listed(lacking)} for a second pod of DaemonSet {daemon.owner}"
-        if daemon.preempts:
-            yield Finding.warning(
-                "upgrade-evicts",
-                f"an upgrade would evict a pod on node {daemon.node}: the daemon's priority class preempts",
-                detail,
-                "set the chart's priorityClassName and gate.priorityClassName to auto in that upgrade",
-            )
-        else:
-            yield Finding.warning(
-                "upgrade-waits",
-                f"an upgrade waits on node {daemon.node} until a pod there ends",
-                detail,
-                "nothing is evicted, and this daemon keeps serving. To upgrade it sooner, see "
-                "docs/upgrade.md#on-a-full-node",
-            )
 
 
 def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:

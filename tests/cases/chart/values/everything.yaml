@@ -50,6 +50,7 @@ affinity:
         - matchExpressions: [{key: example.com/tried, operator: Exists}]
 updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 10%, maxSurge: 0}}
 terminationGracePeriodSeconds: 30
+priorityClassName: high
 resources: {requests: {cpu: 50m, memory: 80Mi}, limits: {memory: 200Mi}}
 seLinuxOptions: {type: container_device_plugin_t}
 podMonitor: {enabled: true, namespace: monitoring, labels: {release: prometheus}, interval: 15s}

@@ -25,7 +25,7 @@ from numaplace.cli.fleet.assess.groups import (
 )
 from numaplace.cli.fleet.assess.replay import Pace, Redirection, assess_group
 from numaplace.cli.fleet.assess.replicas import ReplicaNodes
-from numaplace.cli.fleet.assess.upgrade_command import upgrade_lines
+from numaplace.cli.fleet.assess.upgrade_command import parse_releases, upgrade_lines
 from numaplace.cli.fleet.assess.values import (
     MUTATING_POLICIES_FROM_MINOR,
     WITHOUT_GATE,
@@ -41,7 +41,6 @@ from numaplace.cli.fleet.assess.verdict import (
 from numaplace.cli.fleet.daemons import FleetNode, add_fleet_options, problems_text, read_fleet
 from numaplace.cli.fleet.figures import FleetFigures
 from numaplace.core.model.names import GOALS, Strategy
-from numaplace.doctor.rollout import parse_rollouts
 from numaplace.simulate.assessment import (
     STRATEGIES,
     NodeKind,
@@ -131,7 +130,7 @@ def main(argv: Sequence[str], console: Console) -> int:
             del group.sample[arguments.sample :]
     named = arguments.strategy
     strategies = (GOALS.get(named) or Strategy(named),) if named else STRATEGIES
-    rollouts = parse_rollouts(sys.stdin if arguments.daemons == "-" else (), source="--daemons -")
+    releases = parse_releases(sys.stdin if arguments.daemons == "-" else (), source="--daemons -")
     vendors = {vendor for group in groups.values() for vendor in group.vendors}
     redirection = Redirection(tuple(sorted(vendors)), mixed)
     pace, assessed = Pace(console), []
@@ -171,6 +170,6 @@ def main(argv: Sequence[str], console: Console) -> int:
         elif assessed:
             parts.append(MORE)
         if values := common_values(assessed):
-            parts.append(prose(with_installed_paths("\n".join(upgrade_lines(values, rollouts)))))
+            parts.append(prose(with_installed_paths("\n".join(upgrade_lines(values, releases)))))
         console.say("\n\n".join(filter(None, parts)))
     return 0
