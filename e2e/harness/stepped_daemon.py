@@ -11,9 +11,9 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from numaplace.adapters.kubelet.attach import way_back
+from numaplace.adapters.kubelet.attach import hand_back
 
-directory, run_phases = Path(sys.argv.pop(1)), way_back.run_phases
+directory, run_phases = Path(sys.argv.pop(1)), hand_back.run_phases
 
 
 async def after_breakpoint(phase, step):
@@ -29,5 +29,5 @@ def run_stepped(state, steps, **more):
     return run_phases(state, stepped, **more)
 
 
-way_back.run_phases = run_stepped
+hand_back.run_phases = run_stepped
 runpy.run_module("numaplace", run_name="__main__")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import closing
 
 import pytest
+from numaplace.adapters.kubelet.attach.hand_back import AbandonedRecords, HandBack
 from numaplace.adapters.kubelet.attach.registrations import Registrations
-from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords, WayBack
 from numaplace.adapters.kubelet.attach_records import new_record
 from numaplace.adapters.kubelet.sockets import socket_identity
 from personas import NVIDIA, SRIOV, Persona
@@ -27,8 +27,8 @@ async def leave(patient, plugin):
         kubelet=socket_identity(directory / "kubelet.sock"),
         pod_resources=kubelet.pod_resources_socket,
     )
-    with closing(WayBack(directory, record)) as way_back:
-        await way_back.write_record()
+    with closing(HandBack(directory, record)) as hand_back:
+        await hand_back.write_record()
     registrations = Registrations(directory, plugin.resource, record.kubelet)
     await registrations.clear_client()
     return registrations

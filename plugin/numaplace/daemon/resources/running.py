@@ -33,7 +33,7 @@ from numaplace.util.problem_log import ProblemLog
 from numaplace.util.supervise import end_tasks, supervise
 
 # A daemon that never attaches needs neither.
-lazy from numaplace.adapters.kubelet.attach.way_back import sparing_returned_plugin
+lazy from numaplace.adapters.kubelet.attach.hand_back import sparing_returned_plugin
 lazy from numaplace.adapters.kubelet.plugin.front import FrontRegistration
 
 ORDER_WAIT_SECONDS = 5.0

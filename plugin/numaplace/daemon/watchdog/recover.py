@@ -16,7 +16,7 @@ import asyncio
 import sys
 from pathlib import Path
 
-from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords
+from numaplace.adapters.kubelet.attach.hand_back import AbandonedRecords
 from numaplace.util.logs import logging_to
 
 if __name__ == "__main__":

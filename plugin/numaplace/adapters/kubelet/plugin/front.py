@@ -7,7 +7,7 @@ phases that need numaplace's gRPC server.
 
 A kubelet before 1.37 does not return to the plugin by itself when numaplace exits. With such a kubelet,
 numaplace registers a symbolic link instead of its socket, and then points the link at the plugin's socket.
-``adapters.kubelet.attach.way_back`` has the other steps that return the resource to the plugin.
+``adapters.kubelet.attach.hand_back`` has the other steps that return the resource to the plugin.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import Protocol
 
+from numaplace.adapters.kubelet.attach.hand_back import HandBack, Steps, run_phases
 from numaplace.adapters.kubelet.attach.links import Links
 from numaplace.adapters.kubelet.attach.registrations import SETTLE_SECONDS, Registrations
-from numaplace.adapters.kubelet.attach.way_back import Steps, WayBack, run_phases
 from numaplace.adapters.kubelet.attach_records import AttachRecord
 from numaplace.adapters.kubelet.plugin.registration import RegisteredCallback, RegistrationTimes
 from numaplace.adapters.kubelet.plugin.server import PluginServer
@@ -107,30 +107,30 @@ class FrontRegistration:
                 attaching(uses_link=False), steps, on_failure=partial(self._report_failure, None)
             )
             return
-        with closing(WayBack(self._watch.directory, self._request.record)) as way_back:
+        with closing(HandBack(self._watch.directory, self._request.record)) as hand_back:
             steps = {
                 **steps,
-                **way_back.steps,
-                Phase.RECORDING: partial(self._record, way_back),
-                Phase.TURNING_LINK: partial(self._turn_link, way_back),
+                **hand_back.steps,
+                Phase.RECORDING: partial(self._record, hand_back),
+                Phase.TURNING_LINK: partial(self._turn_link, hand_back),
                 Phase.ENDING_STREAM: self._end_stream,
             }
             await run_phases(
-                attaching(uses_link=True), steps, on_failure=partial(self._report_failure, way_back)
+                attaching(uses_link=True), steps, on_failure=partial(self._report_failure, hand_back)
             )
 
     async def idle(self, timeout_seconds: float) -> None:
         await self._server.idle(timeout_seconds)
 
-    def _report_failure(self, way_back: WayBack | None, phase: Phase, reason: str) -> None:
+    def _report_failure(self, hand_back: HandBack | None, phase: Phase, reason: str) -> None:
         if not self._is_accepted:
             self._on_registered(self._resource, False, reason)  # noqa: FBT003
-        elif way_back is not None:
-            way_back.log_failure(phase, reason)
+        elif hand_back is not None:
+            hand_back.log_failure(phase, reason)
 
-    async def _record(self, way_back: WayBack) -> None:
+    async def _record(self, hand_back: HandBack) -> None:
         self._endpoint = self._links.create(self._server.path)
-        await way_back.write_record()
+        await hand_back.write_record()
 
     async def _connect(self) -> None:
         """Call Register, and wait until the kubelet calls GetDevicePluginOptions."""
@@ -158,8 +158,8 @@ class FrontRegistration:
         self._watch.notify()
         await self._may_respond.wait()
 
-    async def _turn_link(self, way_back: WayBack) -> None:
-        self._links.turn(self._endpoint, way_back.plugin_socket)
+    async def _turn_link(self, hand_back: HandBack) -> None:
+        self._links.turn(self._endpoint, hand_back.plugin_socket)
 
     async def _accept(self) -> None:
         """Respond to GetDevicePluginOptions, which completes the registration."""

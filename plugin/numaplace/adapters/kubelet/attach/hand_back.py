@@ -2,8 +2,8 @@
 
 numaplace *attaches* by registering the plugin's resource a second time, so that it gets the kubelet's calls.
 A kubelet before 1.37 then has two problems. It does not go back to calling the plugin by itself, and it no
-longer notices when the plugin exits. The *way back* is the sequence of steps that solves both problems.
-``core.attaching`` chooses the steps and explains the kubelet's rules, and this module runs them.
+longer notices when the plugin exits. ``core.attaching`` chooses the steps that solve both problems, and
+explains the kubelet's rules. This module runs the steps.
 
 One step reports the plugin's exit to the kubelet. Another step *hands the resource back*, which means that
 numaplace registers the plugin's socket on the plugin's behalf. As long as the kubelet would miss the plugin's
@@ -61,8 +61,8 @@ async def run_phases(state: State, steps: Steps, *, on_failure: Callable[[Phase,
     return state
 
 
-class WayBack:
-    """The steps of the way back for one record.
+class HandBack:
+    """The steps that return the resource of one record to its plugin.
 
     Either the caller has locked ``file``, or ``write_record`` locks it.
     """
@@ -183,11 +183,11 @@ class AbandonedRecords:
             return True
         visited_record, socket = self._visited.get(record.resource, (None, None))
         visited = socket if visited_record == record else None
-        with closing(WayBack(directory, record, file, visited=visited)) as way_back:
+        with closing(HandBack(directory, record, file, visited=visited)) as hand_back:
             state = abandoned(is_last=is_last)
-            state = await run_phases(state, way_back.steps, on_failure=way_back.log_failure)
+            state = await run_phases(state, hand_back.steps, on_failure=hand_back.log_failure)
         self._visited[record.resource] = record, record.listening_plugin(directory)
-        if way_back.is_forgotten and file.exists():
+        if hand_back.is_forgotten and file.exists():
             self._forgotten[record.resource] = record
         return not state.failures
 
@@ -215,10 +215,10 @@ async def sparing_returned_plugin(
     record = new_record(
         directory, resource, socket=socket, kubelet=kubelet, device_ids=NO_IDS, pod_resources=pod_resources
     )
-    with closing(WayBack(directory, record)) as way_back:
+    with closing(HandBack(directory, record)) as hand_back:
         if is_older_kubelet:
             with suppress(PeerError, OSError):
-                await way_back.write_record()
+                await hand_back.write_record()
         with suppress(PeerError):
             await Registrations(directory, resource, kubelet).clear_client()
         yield

@@ -9,11 +9,11 @@ from contextlib import ExitStack, closing
 from unittest.mock import AsyncMock
 
 import pytest
-from numaplace.adapters.kubelet.attach import inspector, way_back
+from numaplace.adapters.kubelet.attach import hand_back, inspector
+from numaplace.adapters.kubelet.attach.hand_back import AbandonedRecords, HandBack, sparing_returned_plugin
 from numaplace.adapters.kubelet.attach.inspector import Inspector
 from numaplace.adapters.kubelet.attach.links import Links
 from numaplace.adapters.kubelet.attach.registrations import Registrations
-from numaplace.adapters.kubelet.attach.way_back import AbandonedRecords, WayBack, sparing_returned_plugin
 from numaplace.adapters.kubelet.attach_records import RecordFile, new_record, record_files
 from numaplace.adapters.kubelet.channel import new_server, serving, unix_target
 from numaplace.adapters.kubelet.constants import CHECKPOINT, KUBELET_SOCKET
@@ -49,7 +49,7 @@ class Node:
 
     async def attached_daemon(self):
         """Return the holder of a new record."""
-        holder = self._stack.enter_context(closing(WayBack(self.directory, self.record())))
+        holder = self._stack.enter_context(closing(HandBack(self.directory, self.record())))
         await holder.write_record()
         return holder
 
@@ -63,7 +63,7 @@ def node(root, monkeypatch):
     with ExitStack() as stack:
         made = Node(root, stack)
         monkeypatch.setattr(Registrations, "register", made.register)
-        monkeypatch.setattr(way_back, "check_plugin_responds", made.check_plugin_responds)
+        monkeypatch.setattr(hand_back, "check_plugin_responds", made.check_plugin_responds)
         monkeypatch.setattr(inspector, "RESTART_SECONDS", 0)
         yield made
 
@@ -89,7 +89,7 @@ async def test_only_an_exited_plugin_is_waited_for_and_only_while_the_kubelet_ru
 
 
 async def test_clearing_fails_if_the_plugin_has_changed_meanwhile(node):
-    clear = WayBack(node.directory, node.record()).steps[Phase.CLEARING_AGAIN]
+    clear = HandBack(node.directory, node.record()).steps[Phase.CLEARING_AGAIN]
     assert await clear() is Result.DONE
     node.register.side_effect = lambda _: node.plugin.close()
     assert await clear() is Result.FAILED
