@@ -20,7 +20,7 @@ from harness.pods import Pod, unique
 from harness.waiters import until
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, OWN_DIRECTORY
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD
-from personas import NVIDIA
+from personas import NVIDIA, NVIDIA_NEXT, SQUAT
 from vendors.capacity import watched
 
 GPU = NVIDIA.resource
@@ -33,9 +33,10 @@ def tools():
 
 
 @pytest.fixture
-def site(tools, scratch, logs):
+def site(request, tools, scratch, logs):
+    vendors = (getattr(request, "param", NVIDIA_NEXT),)
     with persona_site(
-        tools, scratch, logs=logs, options=KubeletOptions(), relayed=False, attach=True, vendors=(NVIDIA,)
+        tools, scratch, logs=logs, options=KubeletOptions(), relayed=False, attach=True, vendors=vendors
     ) as made:
         made.wait_attached()
         yield made
@@ -149,6 +150,29 @@ def test_a_kill_just_after_the_plugins_restart_is_repaired(site):
     until(lambda: streams(site) == 2, "the new plugin to register")
     site.daemon.crash()
     assert not rejected(site, create(site, 1))
+
+
+@pytest.mark.parametrize("site", [NVIDIA], ids=["from a fixed name"], indirect=True)
+def test_a_quick_replacement_under_another_name_keeps_the_devices(site):
+    """A resource whose plugin has gone explains one unknown socket, which then is no sign of a plugin."""
+    directory, folder = site.node.kubelet.device_plugins, site.node.folder / "newer"
+    folder.mkdir()
+    other, newer = (PersonaProcess(vendor, directory, folder) for vendor in (SQUAT, NVIDIA_NEXT))
+    try:
+        other.start()
+        until(lambda: SQUAT.resource in site.node.allocatable(), "the other resource")
+    finally:
+        other.kill()
+    site.personas[NVIDIA.name].kill()
+    site.personas[NVIDIA.name] = newer
+    newer.start()
+    try:
+        site.wait_attached(times=2)
+        assert not rejected(site, pods := create(site, 2))
+        assert sorted(numa for pod in pods for numa in site.nodes_of(pod, NVIDIA)) == [0, 1]
+        assert len(site.node.allocatable()[GPU]) == len(SPREAD)
+    finally:
+        newer.kill()
 
 
 @pytest.mark.parametrize("leave", [Daemon.terminate, Daemon.crash], ids=["exit", "kill"])

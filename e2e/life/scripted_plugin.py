@@ -21,7 +21,8 @@ def persona(vendor, directory, resource, numa_of):
     devices = [Device(id_, (numa,)) for id_, numa in numa_of.items()]
     prefix, name = resource.split("/")
     if vendor == NVIDIA.name:
-        return Persona(replace(NVIDIA, socket=f"nvidia-{name}.sock"), directory, devices, resource=resource)
+        gpus = replace(NVIDIA, socket=f"nvidia-{name}-{{session}}.sock")
+        return Persona(gpus, directory, devices, resource=resource)
     pool, registry = replace(SRIOV, socket=f"{prefix}_{name}.sock"), directory.with_name("plugins_registry")
     return Persona(pool, directory, devices, resource=resource, registry=registry)
 

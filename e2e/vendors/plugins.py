@@ -126,7 +126,7 @@ def _smarter(folder: Path, installed: Installed) -> Start:
 SRIOV = VendorPlugin(
     "sriov", "intel.com/sriov_vf", 16, "intel.com_sriov_vf.sock", _sriov, net_devices=NET_DEVICES
 )
-NVIDIA = VendorPlugin("nvidia", "nvidia.com/gpu", 8, "nvidia-gpu.sock", _nvidia, needs=(DRIVER_FOLDER,))
+NVIDIA = VendorPlugin("nvidia", "nvidia.com/gpu", 8, "nvidia-gpu*.sock", _nvidia, needs=(DRIVER_FOLDER,))
 AMD = VendorPlugin("amd", "amd.com/gpu", 4, "amd.com_gpu", _amd, exits=True)
 INTEL = VendorPlugin("intel", "gpu.intel.com/xe", 4, "gpu.intel.com-xe.sock", _intel, exits=True)
 SQUAT = VendorPlugin("squat", f"squat.ai/{WIDGET}", 4, "gdp-*.sock", _squat)

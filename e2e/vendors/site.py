@@ -20,6 +20,7 @@ from harness.topology import SimulatedTopology
 from harness.waiters import until
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
+from numaplace.adapters.kubelet.sockets import has_listener
 from vendors.host import install
 from vendors.plugins import Installed, VendorPlugin
 from vendors.process import Keeper, Vendor, kept_running
@@ -171,7 +172,7 @@ class VendorSite:
 
     @contextlib.contextmanager
     def _stub(self, plugin: VendorPlugin) -> Iterator[rpc.DevicePluginStub]:
-        (socket,) = self.directory.glob(plugin.socket)
+        (socket,) = filter(has_listener, self.directory.glob(plugin.socket))
         with grpc.insecure_channel(f"unix:{socket}", options=CHANNEL_OPTIONS) as channel:
             yield rpc.DevicePluginStub(channel)
 

@@ -174,7 +174,8 @@ def test_another_socket_to_register_at(site: VendorSite, present: tuple[VendorPl
     site.run(NVIDIA, env={"KUBELET_SOCKET": ours}, directory=folder)
     site.wait_full()
     (relayed,) = site.daemon.page("/relay")["resources"]
-    assert (relayed["state"], relayed["endpoint"]) == ("serving", NVIDIA.socket)
+    assert relayed["state"] == "serving"
+    assert Path(relayed["endpoint"]).match(NVIDIA.socket)
     run_one_by_one(site.node, [Pod.of(unique("gpu"), {NVIDIA.resource: 2})])
     # The kubelet removes the plugin's own socket at its start.
     site.node.kubelet.stop()

@@ -7,12 +7,13 @@ such a description. ``python -m personas --help`` says how to run one.
 from personas.persona import Persona
 from personas.service import Call, Registered
 from personas.vendor import Exit, Vendor
-from personas.vendors import AMD, INTEL, NVIDIA, SMARTER, SQUAT, SRIOV, VENDORS, shared
+from personas.vendors import AMD, INTEL, NVIDIA, NVIDIA_NEXT, SMARTER, SQUAT, SRIOV, VENDORS, shared
 
 __all__ = [
     "AMD",
     "INTEL",
     "NVIDIA",
+    "NVIDIA_NEXT",
     "SMARTER",
     "SQUAT",
     "SRIOV",

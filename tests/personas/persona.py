@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
 from base64 import b64encode
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
+from itertools import filterfalse
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -17,7 +20,7 @@ from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as rpc
 from numaplace.adapters.kubelet.channel import open_channel
 from numaplace.adapters.kubelet.directories import DirectoryWatch
-from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
+from numaplace.adapters.kubelet.sockets import SocketIdentity, has_listener, socket_identity
 from numaplace.core.model.device import Device
 
 from personas.registry import serve_registry
@@ -208,8 +211,12 @@ class Persona:
 
     async def _serve(self) -> None:
         resource64 = b64encode(self.resource.encode()).decode()
-        self.endpoint = self.vendor.socket.format(resource64=resource64, started=self._started)
+        name = partial(self.vendor.socket.format, resource64=resource64, started=self._started)
+        self.endpoint = name(session=secrets.token_hex(4))
         self._started += 1
+        if "{session}" in self.vendor.socket:
+            for dead in filterfalse(has_listener, self.directory.glob(name(session="?" * 8))):
+                dead.unlink(missing_ok=True)
         path = (self._registry or self.directory) / self.endpoint
         with suppress(FileNotFoundError):
             path.unlink()

@@ -83,7 +83,10 @@ class Vendor:
     content: Content
 
     socket: str
-    """The socket's name. ``{started}`` grows with each start; ``{resource64}`` is the resource in base64."""
+    """The socket's name. ``{started}`` grows with each start; ``{resource64}`` is the resource in base64.
+
+    ``{session}`` is drawn at each start, and the plugin then removes the dead sockets of other sessions.
+    """
 
     start_seconds: float
     """The time from the start of the process to Register."""

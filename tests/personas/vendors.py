@@ -6,6 +6,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.core.model.device import Device
@@ -152,6 +153,9 @@ NVIDIA = Vendor(
     prefer=_nvidia_prefers,
     allocates_unhealthy=True,
 )
+
+NVIDIA_NEXT = replace(NVIDIA, socket="nvidia-gpu-{session}.sock")
+"""NVIDIA's plugin after 0.20."""
 
 AMD = Vendor(
     name="amd",

@@ -55,7 +55,10 @@ def test_the_best_linked_gpus_are_those_of_nvidias_own_code():
 
 
 @pytest.mark.parametrize("gpus", [4, 8])
-@pytest.mark.parametrize(("resource", "splits"), [(NVIDIA, False), (AMD, False), ("habana.ai/gaudi", True)])
+@pytest.mark.parametrize(
+    ("resource", "splits"),
+    [(NVIDIA, False), (AMD, False), (f"{AMD}-mi300x-spx-nps1", False), ("habana.ai/gaudi", True)],
+)
 def test_the_baseline_splits_pods_only_if_the_plugin_would(resource, splits, gpus):
     played = scenario(resource, [{"numa": node, "count": gpus} for node in (0, 1)], [gpus, 2, 2])
     (alone,) = compare(played, settings_for(played)[:1], runs=10, seed=0)

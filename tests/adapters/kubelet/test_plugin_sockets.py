@@ -10,6 +10,7 @@ import pytest
 from numaplace.adapters.kubelet.plugin_sockets import certain_sockets, socket_owners, vendor_at
 
 GPU, VF, CARD = "nvidia.com/gpu", "nvidia.com/vf", "example.com/card"
+SESSION = "d/nvidia-gpu-3fa9c01e.sock"
 
 
 @pytest.mark.parametrize(
@@ -21,8 +22,17 @@ GPU, VF, CARD = "nvidia.com/gpu", "nvidia.com/vf", "example.com/card"
         (["d/example.com_card"], [], {}, {}),
         (["d/example.com_card", "d/numaplace-card"], [], {CARD: "*card"}, {CARD: ""}),
         (["d/nvidia-gpu.sock"], [], {CARD: "*.sock"}, {}),
+        ([SESSION], ["d/nvidia-gpu.sock", "d/nvidia-gpu-90b2d7a4.sock"], {}, {GPU: "nvidia"}),
+        ([SESSION], [], {GPU: "nvidia-gpu.sock"}, {GPU: "nvidia"}),
+        ([SESSION], [], {GPU: "nvidia-gpu-*.sock"}, {GPU: "nvidia"}),
+        ([SESSION, "d/nvidia-gpu-90b2d7a4.sock"], [], {}, {}),
+        (["d/nvidia-gpu.shared-3fa9c01e.sock", "d/nvidia-gpu-manager.sock"], [], {}, {}),
+        (["d/card-3fa9c01e.sock"], [], {CARD: "card.sock"}, {}),
     ],
-    ids=["one domain", "stale", "two plugins", "built like AMD's", "named", "two resources"],
+    ids=[
+        *("one domain", "stale", "two plugins", "built like AMD's", "named", "two resources"),
+        *("session", "named without session", "named with session", "two sessions", "similar", "no sessions"),
+    ],
 )
 def test_vendors(root, listening, stale, named, expected):
     with ExitStack() as stack:

@@ -31,7 +31,7 @@ from numaplace.adapters.kubelet.attach_records import (
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET
 from numaplace.adapters.kubelet.plugin_sockets import certain_sockets
 from numaplace.adapters.kubelet.sockets import SocketIdentity, foreign_listener, socket_identity
-from numaplace.core.attaching import Outcome, Phase, Result, State, abandoned, advance
+from numaplace.core.attaching import Inspection, Outcome, Phase, Result, State, abandoned, advance
 from numaplace.core.model.names import NO_IDS, ResourceName
 from numaplace.core.model.vendors import can_be_handed_back
 from numaplace.util.errors import PeerError
@@ -80,8 +80,12 @@ class HandBack:
         self._file = file or RecordFile.of(directory, record.resource)
         self._kubelet = Registrations(directory, record.resource, record.kubelet)
         self._inspector = Inspector(directory, record, visited=visited)
-        self.plugin_socket = record.plugin_socket(directory)
+        self._links = Links(directory, record.resource)
         self.is_forgotten = False
+
+    @property
+    def plugin_socket(self) -> Path:
+        return self._record.plugin_socket(self._directory)
 
     @property
     def steps(self) -> Steps:
@@ -90,7 +94,7 @@ class HandBack:
             Phase.YIELDING: self._kubelet.clear_client,
             Phase.AWAITING_RESTART: self._inspector.wait_for_restart,
             Phase.CLEARING_AGAIN: self._clear_again,
-            Phase.INSPECTING: self._inspector.inspect,
+            Phase.INSPECTING: self._inspect,
             Phase.WAITING: self._inspector.wait_until_steady,
             Phase.REPORTING_EXIT: self._report_exit,
             Phase.HANDING_BACK: self._hand_back,
@@ -111,9 +115,22 @@ class HandBack:
         """Unlock the record. If it still exists, it is now abandoned, and ``AbandonedRecords`` finds it."""
         self._file.unlock()
 
+    def _update_links(self) -> None:
+        """Lead the kubelet to the plugin's new socket, before numaplace's server stops and after a kill.
+
+        The kubelet dials numaplace's link if numaplace has registered last. That also happens with a plugin
+        that has restarted while numaplace attached.
+        """
+        self._links.follow(self.plugin_socket)
+
     async def _clear_again(self) -> Result:
+        self._update_links()
         await self._kubelet.clear_client()
         return Result.FAILED if self._inspector.has_plugin_changed() else Result.DONE
+
+    async def _inspect(self) -> Inspection:
+        self._update_links()
+        return await self._inspector.inspect()
 
     async def _report_exit(self) -> None:
         await self._kubelet.connect_and_disconnect(unless=self._inspector.has_plugin_changed)
@@ -121,10 +138,11 @@ class HandBack:
 
     async def _hand_back(self) -> None:
         # Check the plugin first, because the kubelet would wait for an unresponsive one without a timeout.
-        await check_plugin_responds(self.plugin_socket, timeout_seconds=CALL_SECONDS)
+        socket = self.plugin_socket
+        await check_plugin_responds(socket, timeout_seconds=CALL_SECONDS)
         # Register a link to the socket, because kubelet 1.37 drops a plugin whose own path is registered
         # twice.
-        await self._kubelet.register(Links(self._directory, self._record.resource).to(self.plugin_socket))
+        await self._kubelet.register(self._links.to(socket))
         note_further_stream(self._directory, self._record)
         _LOG.info(HANDED_BACK, extra=self._fields)
 

@@ -21,6 +21,7 @@ from pathlib import Path
 from numaplace.adapters.kubelet.constants import OWN_DIRECTORY
 from numaplace.adapters.kubelet.sockets import socket_prefix
 from numaplace.core.model.names import ResourceName
+from numaplace.core.model.vendors import lasting_name
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +52,16 @@ class Links:
                 if link.readlink() == self._target(socket):
                     return link
         return self.create(socket)
+
+    def follow(self, socket: Path) -> None:
+        """Point the links to a plugin's former sockets at its present one. Never raises."""
+        name = lasting_name(socket.name, self.resource)
+        with suppress(OSError):
+            for link in self._all():
+                with suppress(OSError):
+                    former = link.readlink().name
+                    if former != socket.name and lasting_name(former, self.resource) == name:
+                        self.turn(link, socket)
 
     def keep_only(self, kept: Path) -> None:
         with suppress(OSError):

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.core.model.names import ResourceName
+from numaplace.core.model.vendors import lasting_name
 from numaplace.util.recent import Recent
 
 MAX_PARKED = 256
@@ -46,7 +47,8 @@ class ParkedRegistrations:
 
     def add(self, registration: Parked) -> bool:
         """Add a registration; return whether it is new or its reason has changed."""
-        key = registration.resource, registration.socket
+        resource, socket = registration.resource, registration.socket
+        key = resource, socket.with_name(lasting_name(socket.name, resource))
         former = self._parked.get(key)
         self._parked.put(key, registration)
         return former is None or former.reason != registration.reason

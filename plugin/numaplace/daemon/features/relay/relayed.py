@@ -18,7 +18,7 @@ from pathlib import Path
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.signals import Signal
-from numaplace.adapters.kubelet.sockets import foreign_listener, socket_identity
+from numaplace.adapters.kubelet.sockets import foreign_listener, has_listener, socket_identity
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import DeviceId, ResourceName
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
@@ -97,11 +97,12 @@ class RelayedResource:
 
     @property
     def standby(self) -> Sequence[Candidate]:
-        """The other registered plugins, which are used only when the current one fails."""
+        """The other running plugins, which are used only when the current one fails."""
         current = self._current
         if current is None or current.trouble:
             return ()
-        return [one for one in self._candidates if one.socket != current.socket]
+        others = (one for one in self._candidates if one.socket != current.socket)
+        return [one for one in others if one.present() and has_listener(one.socket)]
 
     @property
     def sockets(self) -> Collection[Path]:
