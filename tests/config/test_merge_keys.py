@@ -2,7 +2,7 @@
 
 import pytest
 from numaplace.config import load_config
-from numaplace.config.yamlfile.document import Items, Section, load_plain, parse_document
+from numaplace.config.yamlfile.document import Items, Section, load_plain, none_ours, parse_document
 from numaplace.util.errors import ConfigError
 
 ANCHORS = "a: &a {left: a, both: a}\nb: &b {both: b, right: b}\n"
@@ -33,7 +33,6 @@ def load(tmp_path, text):
     ("text", "expected"),
     [
         ("c: {<<: *a, left: own}", {"left": "own", "both": "a"}),
-        ("c: {left: own, <<: *a}", {"left": "own", "both": "a"}),
         ("c: {<<: [*a, *b]}", {"left": "a", "both": "a", "right": "b"}),
         ("c: {<<: [*b, *a], right: own}", {"left": "a", "both": "b", "right": "own"}),
         ("c: {<<: *a, <<: *b}", {"left": "a", "both": "b", "right": "b"}),
@@ -52,6 +51,27 @@ def test_own_keys_win_then_the_first_mapping_of_a_list(text, expected):
     assert not problems
     assert plain(top)["c"] == expected
     assert load_plain(ANCHORS + text)["c"] == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("c: {left: own, <<: *a}", "a"),
+        ("c: {left: own, <<: [*b, *a]}", "a"),
+        ("c: {left: own, <<: *a, left: last}", "last"),
+        ("c: {left: own, <<: *b}", "own"),
+        ("d: &d {left: d, <<: *a}\nc: {<<: *d}", "a"),
+    ],
+)
+def test_in_a_file_of_another_program_the_later_entry_wins_as_in_kubectl(text, expected):
+    top, problems = parse_document(ANCHORS + text, source="file", is_ours=none_ours)
+    assert not problems
+    assert plain(top)["c"]["left"] == load_plain(ANCHORS + text)["c"]["left"] == expected
+
+
+def test_a_key_of_ours_wins_over_a_later_merge_key():
+    top, _ = parse_document(ANCHORS + "c: {left: own, <<: *a}", source="file")
+    assert plain(top)["c"] == {"left": "own", "both": "a"}
 
 
 def test_resources_share_selectors(tmp_path):
