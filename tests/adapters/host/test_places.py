@@ -5,13 +5,17 @@ from typing import Any
 
 import pytest
 from doubles.host import FakeHost
+from numaplace.adapters.host.data_direct import DataDirect
+from numaplace.adapters.host.described import HostFunctions
 from numaplace.adapters.host.functions_by_id import find_places, places_by_resource
 from numaplace.adapters.host.places import PciPlaces, Place, topology_file_problems
+from numaplace.adapters.host.switch_ports import SwitchPorts
 from numaplace.adapters.host.topology_file import load_topology_file
 from numaplace.adapters.host.vendor_numa import topology_file_lookup
 from numaplace.core.model.located import locate
 from numaplace.core.model.names import DeviceId
 from numaplace.core.model.pci import DeviceKind, Level, level_between
+from numaplace.core.variables.function import Function
 from numaplace.util.errors import ConfigError
 
 SWITCH = ("pci0000:15", "0000:15:01.0", "0000:16:00.0")
@@ -39,6 +43,26 @@ def test_a_gpu_and_a_vf_under_one_switch(vendor: str, below_a_switch: FakeHost, 
     assert [device.kind for device in (*gpus.devices, *vfs.devices)] == ["gpu", "nic", "nic"]
     assert {device.pci_path for device in vfs.devices} == {(*SWITCH, "0000:17:01.0", PF)}, "where their PF is"
     assert level(gpus, vfs) is Level.PIX
+
+
+def test_a_subfunction_is_where_its_pf_is_and_has_its_own_rdma_device(below_a_switch: FakeHost) -> None:
+    host, ids = below_a_switch, [DeviceId(f"mlx5_core.sf.{number}") for number in (2, 3, 4)]
+    host.pf(PF, "ens1f0", numa=0)
+    host.rdma(PF)
+    for id_ in ids[:2]:
+        host.tree.link(f"sys/bus/auxiliary/devices/{id_}", host.tree.directory(f"{host.tree.pci(PF)}/{id_}"))
+    for name in ("infiniband/mlx5_7", "infiniband_verbs/uverbs7"):
+        host.tree.directory(f"{host.tree.pci(PF)}/{ids[0]}/{name}")
+    places = {id_: (place.path[-1], place.kind) for id_, place in find_places(host.roots, ids).items()}
+    assert places == dict.fromkeys(ids[:2], (PF, DeviceKind.NIC))
+    sysfs = host.roots.sysfs
+    described = HostFunctions(
+        host.roots, (0,), switch_ports=SwitchPorts(sysfs), data_direct=DataDirect(sysfs)
+    )
+    found = [
+        (one.address, one.has_rdma, one.rdma_names) for one in described.completed([*map(Function, ids)])
+    ]
+    assert found == [(PF, True, ("mlx5_7",)), (PF, False, ()), ("", False, ())]
 
 
 def test_vfs_of_both_ports_of_a_card_are_on_one_card(below_a_switch: FakeHost, source: Any) -> None:
