@@ -134,12 +134,18 @@ async def test_followers_stay_off_isolated_cpus(node):
 
 
 @pytest.mark.parametrize("mode", ["follow", "exclusive"])
-@pytest.mark.parametrize(("status", "mems"), [("Node: 2\nStatus: online", "0,2"), ("Node: -1", "0")])
+@pytest.mark.parametrize(
+    ("status", "mems"), [("Node: 2\nStatus: online", "0,2"), ("Node: -1", "0"), (None, "0,2")]
+)
 async def test_gpu_memory_stays_usable_and_a_memory_expander_is_not_used(node, mode, status, mems):
     node.site.resources = (VF, GPU)
     add_nodes(node, [2], 96 * GI)
     for gpu in node.site.host.tree.path("proc/driver/nvidia/gpus").iterdir():
-        (gpu / "numa_status").write_text(status)
+        if status is None:
+            # With MIG instances, the file exists, but reading it fails.
+            (gpu / "numa_status").mkdir()
+        else:
+            (gpu / "numa_status").write_text(status)
     async with node.serving(mode, nri={"memory": True}):
         train = await whole(node, "train", 2, {GPU: 1})
     await node.runtime.until_connected(connected=False)
