@@ -48,6 +48,20 @@ def offer(device: Any) -> dict[str, Any]:
     return {key: value for key, value in found.items() if value}
 
 
+@pytest.mark.parametrize(("foreign", "is_offered"), [([], False), (["GPU-replaced"], True)])
+def test_a_gpu_in_mig_mode_without_an_instance_is_known_by_the_cdi_file(
+    foreign: list[str], is_offered: bool, host: Any, source: Any
+) -> None:
+    whole, other = (host.gpu("nvidia", address) for address in ("0000:17:00.0", GPU))
+    for minor in (0, 1):
+        # The driver creates this directory for every GPU.
+        host.tree.path(f"proc/driver/nvidia/capabilities/gpu{minor}/mig").mkdir(parents=True, exist_ok=True)
+    host.cdi_spec("nvidia.com/gpu", ["all", "0", whole, *foreign])
+    scan = source("gpu", vendor="nvidia").scan()
+    assert [device.id for device in scan.devices] == ([whole, other] if is_offered else [whole])
+    assert ["MIG mode" in entry.reason for entry in scan.left_out] == ([] if is_offered else [True])
+
+
 def test_two_vendors_on_one_host_do_not_mix(host: Any, source: Any) -> None:
     nvidia = [host.gpu("nvidia", f"0000:{bus}:00.0", numa=0) for bus in ("17", "2a")]
     amd = [host.gpu("amd", f"0000:{bus}:00.0", numa=1) for bus in ("9c", "d8")]
