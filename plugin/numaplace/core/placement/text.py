@@ -13,6 +13,7 @@ from numaplace.core.topology_manager.compare import Rule
 
 MAX_PAIRS = 4
 FAILED_POD = "hardware on which a pod has just failed"
+ON_OWN_CARDS = "the cards of its other devices left no choice"
 LEFT_OUT = f"{FAILED_POD} came last"
 VENDORS_CHOICE = "; the vendor plugin chose among the devices there"
 VENDOR_FAILED = {
@@ -93,7 +94,7 @@ def pairs_text(pairs: Sequence[Pair], *, most: int = MAX_PAIRS) -> str:
 def _why_mask(placement: Placement) -> str:
     choice, reasons = placement.choice, placement.choice.reasons
     if placement.outcome is PlacementOutcome.ALL:
-        return "it took the last free devices"
+        return ON_OWN_CARDS if reasons.near else "it took the last free devices"
     if placement.outcome is PlacementOutcome.NO_TOPOLOGY or choice.mask is None:
         return "the offered devices have no NUMA node"
     chosen = numa_text(choice.mask)
