@@ -250,6 +250,11 @@ async def test_pods_with_hugepages_get_the_option_named_with_its_price(ask: Site
         assert "hugepages" not in text
 
 
+async def test_static_names_its_price_for_gpus(ask: Site) -> None:
+    comments = " ".join(re.findall("^# (.*)", (await ask(EKS)).out, re.MULTILINE))
+    assert "running containers can lose the GPUs" in comments
+
+
 async def test_the_option_unpins_the_memory(ask: Site) -> None:
     expected = ALIGNED | EKS_CPU
     await assert_prints(ask, EKS, UNPIN, expected=expected, layout=(WITH_PAGES, WITH_PAGES))

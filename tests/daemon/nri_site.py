@@ -91,9 +91,10 @@ class Node:
         quota = {"cpu_quota": cores * 100_000, "cpu_period": 100_000}
         return await self.run_pod(spec, cores=cores, memory_limit_bytes=1 << 30, **quota)
 
-    async def start(self, sandbox: Pod, name: str, resources: Resources) -> Container:
+    async def start(self, sandbox: Pod, name: str, resources: Resources, **fields: Any) -> Container:
+        id_ = f"{sandbox.name}-{name}-{next(self._ids)}"
         made = await self.runtime.create_container(
-            Container(f"{sandbox.name}-{name}-{next(self._ids)}", sandbox.id, name, resources=resources)
+            Container(id_, sandbox.id, name, resources=resources, **fields)
         )
         async with self.runtime.starting(made.id):
             pass

@@ -27,6 +27,9 @@ class FakeRuntime:
 
     ``registered`` has the name of each plugin that has connected. All are synchronized, but only the last one
     that subscribes to CreateContainer gets events. That one is ``plugin``.
+
+    ``updated`` has the running containers that have got a plugin's update. With the systemd cgroup driver,
+    they have lost each device that their spec does not allow.
     """
 
     def __init__(self, socket: Path, behaviour: Behaviour | None = None) -> None:
@@ -35,6 +38,7 @@ class FakeRuntime:
         self.pods: dict[str, Pod] = {}
         self.containers: dict[str, Container] = {}
         self.dropped: list[str] = []
+        self.updated: set[str] = set()
         self.registered: list[str] = []
         self.plugin: Identity | None = None
         self._connection: PluginConnection | None = None
@@ -88,7 +92,9 @@ class FakeRuntime:
             self._apply(created.update)
             found = _with_cpuset(container, created.adjust.linux.resources.cpu)
             annotations = {**container.annotations, **created.adjust.annotations}
-            found = replace(found, state=ContainerState.CREATED, annotations=annotations)
+            added = {(one.major, one.minor) for one in created.adjust.linux.devices}
+            gpus = replace(container.gpus, allowed=container.gpus.allowed | added)
+            found = replace(found, state=ContainerState.CREATED, annotations=annotations, gpus=gpus)
             self.containers[found.id] = found
             return found
 
@@ -252,6 +258,8 @@ class FakeRuntime:
             if container is not None and container.id not in self._starting:
                 changed = _with_cpuset(container, update.linux.resources.cpu)
                 self.containers[container.id] = changed
+                if container.state == ContainerState.RUNNING:
+                    self.updated.add(container.id)
 
 
 def _with_cpuset(container: Container, cpu: pb.LinuxCPU) -> Container:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
-from numaplace.adapters.host.container_cgroup import Limits, cgroup_of, read_limits
+from numaplace.adapters.host.container_cgroup import Limits, cgroup_of, read_limits, read_memory_by_node
 
 
 @pytest.mark.parametrize(
@@ -64,3 +65,27 @@ def test_version_1(tmp_path: Path) -> None:
 def test_nonsense(tmp_path: Path, text: str) -> None:
     group(tmp_path, "pods/odd", {"cpu.max": text})
     assert read_limits(tmp_path, "pods/odd") is not None
+
+
+V2 = "anon N0=300 N1=100\nfile N0=9000 N1=50\nshmem N0=0 N1=50\nanon_thp N0=7 N1=7\nactive_anon N0=7 N1=7"
+V1 = """total=99 N0=90 N1=9
+anon=1 N0=1 N1=0
+hierarchical_file=90 N0=87 N1=3
+hierarchical_anon=7 N0=3 N1=4
+hierarchical_unevictable=2 N0=0 N1=2"""
+PAGE_BYTES = os.sysconf("SC_PAGESIZE")
+
+
+@pytest.mark.parametrize(
+    ("directory", "text", "expected"),
+    [
+        ("pods/db", V2, {0: 300, 1: 150}),
+        ("memory/pods/db", V1, {0: 3 * PAGE_BYTES, 1: 6 * PAGE_BYTES}),
+        ("pods/db", "anon N0=0 N8=5", {8: 5}),
+        ("pods/db", "anon N0=x N=1 N1=-3 N2=" + "9" * 5000, {}),
+        ("pods/other", V2, {}),
+    ],
+)
+def test_memory_without_the_page_cache(tmp_path: Path, directory: str, text: str, expected: dict) -> None:
+    group(tmp_path, directory, {"memory.numa_stat": text})
+    assert read_memory_by_node(tmp_path, "pods/db") == expected

@@ -319,11 +319,11 @@ async def test_after_a_restart_a_waiting_pod_with_devices_comes_before_a_pod_tha
 
 
 @pytest.mark.parametrize("knows_specs", [True, False])
-async def test_a_restart_reserves_nothing_for_a_pod_without_devices_or_a_sandbox(node, knows_specs):
+async def test_a_restart_reserves_for_a_known_pod_without_devices_or_a_sandbox(node, knows_specs):
     node.site.pods_api = knows_specs
     await node.admit("waiting", box("main", 5), sandbox=False)
     async with node.recipe(PACK):
-        assert await node.launch("batch", box("main", 4)) == [0]
+        assert await node.launch("batch", box("main", 4)) == [1 if knows_specs else 0]
 
 
 async def test_without_time_left_the_connection_begins_no_plan_for_a_waiting_pod(node, monkeypatch):

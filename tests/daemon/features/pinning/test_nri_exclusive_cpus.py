@@ -27,6 +27,7 @@ from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.state.attribution import NO_SPECS, Specs
 from numaplace.daemon.features.pinning.device_nodes import DeviceNodes
 from numaplace.daemon.features.pinning.exclusive import ExclusiveCpus
+from numaplace.daemon.features.pinning.gpus import Gpus
 from numaplace.daemon.features.pinning.report import NriReport
 from numaplace.daemon.features.pinning.specs import spec_of
 from numaplace.daemon.node_state import NodeStateHolder
@@ -58,6 +59,7 @@ def plugin(sysfs: Path, log: EventLog | None = None) -> ExclusiveCpus:
         sysfs=sysfs,
         node=node,
         devices=DeviceNodes(node, NoLists(), Checkpoint(Path("none")), ours=lambda: ()),
+        gpus=Gpus(Checkpoint(Path("none")), specs=Specs, sysfs=sysfs, procfs=Path("none")),
         pods=SimpleNamespace(specs=NO_SPECS, has_source=False),
         may_be_stopping=lambda: True,
         deleted=lambda: (),
