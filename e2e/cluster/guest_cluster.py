@@ -66,11 +66,6 @@ _SERVICES = {
     "kubelet": f"--config={KUBELET_CONFIGURATION} --kubeconfig=/etc/kubelet.kubeconfig"
     f" --node-ip={WORKER.address} --housekeeping-interval=1m --v=2",
 }
-_PATIENT_NRI = """
-[plugins.'io.containerd.nri.v1.nri']
-  plugin_registration_timeout = "60s"
-  plugin_request_timeout = "60s"
-"""
 _UNIT = """
 [Unit]
 DefaultDependencies=no
@@ -223,7 +218,7 @@ def _write_files(plane: ControlPlane, disk: Path) -> None:
     kubeconfig = plane.kubeconfig(f"kubelet-{WORKER.name}").read_text()
     texts = {
         KUBELET_CONFIGURATION.removeprefix("/"): yaml.safe_dump(_KUBELET),
-        "files/etc/containerd.toml": containerd_configuration(SANDBOX_IMAGE, systemd=True) + _PATIENT_NRI,
+        "files/etc/containerd.toml": containerd_configuration(SANDBOX_IMAGE, systemd=True),
         "files/etc/ca.crt": plane.authority.read_text(),
         "files/etc/kubelet.kubeconfig": kubeconfig.replace(str(plane.authority), "/etc/ca.crt"),
     }

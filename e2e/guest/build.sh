@@ -7,7 +7,7 @@
 #   base, app, payload        its disks: the layers of the image of the Dockerfile, and kubelet, containerd, runc,
 #                             agent and kernel modules
 #   image                     the image's archive, to run the daemon as a container
-#   dpdk                      the archive of an image with dpdk-testpmd (dpdk.sh)
+#   dpdk, valkey              the archives of images with dpdk-testpmd and valkey-server (workload.sh)
 #   agent                     the file, which is also the workload
 #   helm                      the file
 set -euo pipefail
@@ -15,7 +15,8 @@ cd "$(dirname "$0")"
 cache=${NUMAPLACE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/numaplace}/e2e
 
 packages=$(./packages.sh)
-dpdk=$(./dpdk.sh "$packages")
+dpdk=$(./workload.sh dpdk "$packages")
+valkey=$(./workload.sh valkey "$packages")
 cluster=$(../cluster/build.sh kubelet containerd helm)
 image=${NUMAPLACE_IMAGE:-$(../cluster/image.sh)}
 built() { sed -n "s/^$1=//p" <<<"$cluster"; }
@@ -28,7 +29,7 @@ if [ ! -x "$agent" ]; then
 fi
 
 printf 'packages=%s\nimage=%s\nagent=%s\nhelm=%s\n' "$packages" "$image" "$agent" "$(built helm)"
-echo "dpdk=$dpdk"
+printf 'dpdk=%s\nvalkey=%s\n' "$dpdk" "$valkey"
 containerd=$(built containerd)
 ../../.venv/bin/python images.py "$packages" "$cache" "$image" init.sh agent="$agent" kubelet="$(built kubelet)" \
     containerd="$containerd/containerd" containerd-shim-runc-v2="$containerd/containerd-shim-runc-v2" ctr="$containerd/ctr"

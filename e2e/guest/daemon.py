@@ -34,6 +34,21 @@ slow = {f"{name}_seconds": 15 * getattr(times.Times(), f"{name}_seconds") for na
 times.Times = functools.partial(times.Times, **slow)
 runpy.run_module("numaplace", run_name="__main__")
 """
+# Nor are NRI's. With the real ones, an emulated daemon can fall back to its answers for a slow node.
+_WITH_SLOW_NRI = """
+import importlib, runpy
+for module, names in {
+    "adapters.nri.answers": "LONGEST",
+    "daemon.features.pinning.holdings": "PLAN",
+    "daemon.features.pinning.exclusive": "WAIT SPEC SYNCHRONIZE",
+    "daemon.features.pinning.device_nodes": "LIST CHECKPOINT",
+    "daemon.features.pinning.gpus": "READ",
+    "daemon.features.pinning.locality": "READ",
+}.items():
+    for name in names.split():
+        vars(importlib.import_module(f"numaplace.{module}"))[f"{name}_SECONDS"] *= 15
+runpy.run_module("numaplace", run_name="__main__")
+"""
 _POST = """
 import sys, urllib.request
 print(urllib.request.urlopen(sys.argv[1], sys.argv[2].encode()).read().decode())
@@ -41,10 +56,14 @@ print(urllib.request.urlopen(sys.argv[1], sys.argv[2].encode()).read().decode())
 
 
 class GuestDaemon:
-    """The guest's daemon, which tests can reconfigure, kill and restart."""
+    """The guest's daemon, which tests can reconfigure, kill and restart.
 
-    def __init__(self, guest: Guest) -> None:
+    If it is ``patient``, its time limits for NRI are as much longer as the guest is slower.
+    """
+
+    def __init__(self, guest: Guest, *, patient: bool = False) -> None:
         self._guest = guest
+        self._patient = patient
         self._process: RemoteProcess | None = None
         self._config = ""
         self._has_gate = False
@@ -71,7 +90,8 @@ class GuestDaemon:
         """
         self.wait_gone()
         self._has_gate = "gate" in yaml.safe_load(self._config)
-        command = [f"{_BIN}/python", "-c", _WITH_SLOW_TURNS] if self._has_gate else [f"{_BIN}/numaplace"]
+        program = _WITH_SLOW_TURNS if self._has_gate else _WITH_SLOW_NRI if self._patient else ""
+        command = [f"{_BIN}/python", "-c", program] if program else [f"{_BIN}/numaplace"]
         self._process = self._guest.agent.start(
             [*command, "run", "--config", CONFIGURATION], log=log_path("numaplace")
         )

@@ -52,6 +52,9 @@ state = "/run/containerd"
   [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
     BinaryName = "/payload/bin/runc"
     SystemdCgroup = {json.dumps(systemd)}
+[plugins.'io.containerd.nri.v1.nri']
+  plugin_registration_timeout = "60s"
+  plugin_request_timeout = "60s"
 """
 
 

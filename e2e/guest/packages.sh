@@ -6,7 +6,8 @@
 #   root/      QEMU with igb NICs that have VFs (bookworm's own is too old: backports), squashfs tools, busybox, runc
 #   kernel/    a kernel with its modules; the -cloud kernel lacks igb, igbvf and vfio-pci
 #   systemd/   systemd, as a layer below the root file system of the guests that boot it
-#   dpdk/      dpdk-dev, of which dpdk.sh makes an image
+#   dpdk/      dpdk-dev, of which workload.sh makes an image
+#   valkey/    valkey-server (backports), likewise
 #   versions   what was unpacked
 set -euo pipefail
 self=$(realpath "$0")
@@ -66,10 +67,13 @@ for package in "$scratch"/dpdk/*.deb; do
     # Headers and static libraries are most of what it depends on.
     [[ $package == */lib*-dev_* ]] || dpkg -x "$package" "$scratch/new/dpdk"
 done
-for package in "$scratch"/{apt/archives/*,kernel/*,systemd/systemd_*,dpdk/dpdk-dev_*}.deb; do
+mkdir -p "$scratch/valkey/partial"
+run apt-get "${options[@]}" -o "Dir::Cache::Archives=$scratch/valkey" install --yes --download-only valkey-server
+for package in "$scratch"/valkey/*.deb; do dpkg -x "$package" "$scratch/new/valkey"; done
+for package in "$scratch"/{apt/archives/*,kernel/*,systemd/systemd_*,dpdk/dpdk-dev_*,valkey/valkey-server_*}.deb; do
     dpkg-deb --show --showformat='${Package} ${Version}\n' "$package"
 done >"$scratch/new/versions"
-rm -rf "$scratch"/new/{root,systemd,dpdk}/usr/share/{doc,man,locale,icons}
+rm -rf "$scratch"/new/{root,systemd,dpdk,valkey}/usr/share/{doc,man,locale,icons}
 mv "$scratch/new" "$target.part"
 mv "$target.part" "$target"
 say "packages: done in $((SECONDS - started)) s, $(du -sm "$target" | cut -f1) MB: $(grep -E '^(qemu-system-x86|linux-image[^ ]*|runc) ' "$target/versions" | tr '\n' ',')"

@@ -1,7 +1,7 @@
 """NRI with the systemd cgroup driver on cgroup v2.
 
 systemd owns the containers' cgroups, and writes its units' properties to them again at each reload. A cpuset
-that had only reached the kernel would then be lost.
+that had only reached the kernel would then be lost. So would a device rule, and each update does the same.
 """
 
 from __future__ import annotations
@@ -11,9 +11,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from guest.daemon import GuestDaemon
 from guest.keeper import GuestLogs
+from guest.nvidia import MockGpus
 from guest.pinning import ALL, HALF, WHOLE, run, serve, wait_connected, wait_for_cpus
-from guest.site import NET, TWO_NODES, SharedSite, Site, running_site
+from guest.site import LIMIT_SECONDS, NET, TWO_NODES, SharedSite, Site, running_site
+from harness.kubelet import KubeletOptions
+from harness.waiters import until
 
 Cpusets = Mapping[str, tuple[frozenset[int], frozenset[int]]]
 """The CPUs and the memory nodes of each pod."""
@@ -29,6 +33,7 @@ def site(
     with running_site(
         built, scratch / "systemd", logs=logs, machine=replace(TWO_NODES, systemd=True)
     ) as site:
+        site.daemon = GuestDaemon(site.guest, patient=True)
         yield site
 
 
@@ -104,3 +109,42 @@ def test_exclusive(site: Site) -> None:
     wait_for_cpus(site, sharing, ALL - other_cpus)
     expected = {sharing: (ALL - other_cpus, BOTH_NODES), second: (other_cpus, BOTH_NODES)}
     check_with_reload(site, expected, after="a pod's deletion")
+
+
+def test_containers_keep_the_gpus_of_the_legacy_hook(site: Site, scratch: Path) -> None:
+    gpus = MockGpus(site, scratch / "nvidia")
+    site.under(KubeletOptions())
+    gpus.serve("off")
+    old = gpus.run()
+    for mode in ("follow", "exclusive"):
+        gpus.serve(mode)
+        wait_connected(site)
+        assert site.daemon.metric("numaplace_nri_degraded_containers", reason="gpu-at-risk") == 1
+    exporter, new = gpus.run(exporter=True), gpus.run()
+    (minor,) = gpus.allocated(new)
+    assert {"/dev/nvidiactl", "/dev/nvidia-uvm", f"/dev/nvidia{minor}"} < set(
+        nodes := site.node.given(new, "main").devices
+    )
+    assert f"/dev/nvidia{1 - minor}" not in nodes
+
+    def check_gpus() -> None:
+        # The stand-in hook allows every device, so an update leaves fewer: those of the OCI spec.
+        assert gpus.usable(new) == {minor}
+        for pod in (old, exporter):
+            assert (gpus.usable(pod), site.node.bound(pod).cpus) == ({0, 1}, ALL)
+        assert site.daemon.metric("numaplace_nri_degraded_containers", reason="gpu-at-risk") == 2
+
+    exclusive = frozenset().union(*(site.node.bound(run(site, WHOLE)).cpus for _ in BOTH_NODES))
+    beside = site.guest.numa_nodes()[minor]
+    assert beside & exclusive
+    wait_for_cpus(site, new, beside - exclusive)
+    check_gpus()
+    site.daemon.kill()
+    site.daemon.start()
+    wait_connected(site)
+    check_gpus()
+
+    # The control: one update does take them.
+    runc = ("runc", "--root=/run/containerd/runc/k8s.io", "--systemd-cgroup")
+    site.guest.agent.run(*runc, "update", "--cpuset-cpus=0-1", site.node.container_id(old))
+    until(lambda: not gpus.usable(old), "the update to take the GPUs", limit_seconds=LIMIT_SECONDS)
