@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
 from unittest.mock import Mock
 
 import pytest
 from allocation_node import GI, GPU, allocator, container, gpus, pod
 from numaplace.core.managers.cpu.bits import cpu_list, cpus_of
+from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import Strategy
 from numaplace.core.pinning.allocator import assignable_memory
 from numaplace.core.pinning.ledger import EMPTY, shared_bits
@@ -127,3 +129,33 @@ def test_a_pod_without_an_aligned_place_needs_no_merge_of_all_hints(monkeypatch,
     planned = plan(node, EMPTY, pod("a", cpu=20, memory=150, gpu=2), devices=gpus(nodes=10), explain=False)
     main = planned.containers["main"]
     assert (main.affinity.bit_count(), len(main.holding.memory_nodes)) == (3 if unbound else 5, 5)
+
+
+def filled(node, *sizes):
+    """Return a ledger in which each NUMA node has a pod with these CPUs and GiB."""
+    ledger = EMPTY
+    for numa, (cpu, gib) in enumerate(sizes):
+        ledger = plan(node, ledger, pod(f"on-{numa}", cpu=cpu, memory=gib), home=1 << numa).ledger
+    return ledger
+
+
+def cpus_by_node(holding):
+    return Counter(cpu // 8 for cpu in holding.cpus)
+
+
+@pytest.mark.parametrize("strategy", [Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED])
+def test_an_unaligned_container_starts_on_the_numa_node_with_the_most_free_cpus(strategy):
+    node = allocator(strategy=strategy, unbound_memory=True)
+    planned = plan(node, filled(node, (3, 30), (2, 2)), pod("large", cpu=7, memory=16))
+    assert cpus_by_node(planned.containers["main"].holding) == {1: 5, 0: 2}
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_an_unaligned_container_s_cpus_stay_beside_its_bound_memory(seed):
+    chance = random.Random(seed)
+    node = allocator(4, strategy=chance.choice([Strategy.MOST_ALLOCATED, Strategy.LEAST_ALLOCATED]))
+    ledger = filled(node, *((chance.randint(2, 5), chance.randint(1, 30)) for _ in range(4)))
+    planned = plan(node, ledger, pod("large", cpu=7, memory=chance.randint(1, 30))).containers["main"]
+    assert len(planned.holding.cpus) == 7
+    assert mask_of(cpus_by_node(planned.holding)) & ~planned.affinity == 0
+    assert cpus_by_node(planned.holding).keys() <= set(planned.holding.memory_nodes)

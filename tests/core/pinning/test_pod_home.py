@@ -58,8 +58,8 @@ def test_only_the_init_containers_before_the_first_created_container_have_finish
     ("cpus", "settings", "expected"),
     [
         pytest.param((6, 6), {}, [0b01, 0b10], id="each container has a NUMA node"),
-        pytest.param((5, 4, 4), {}, [0b01, 0b11, 0b10], id="one each would take a third NUMA node"),
-        pytest.param((5, 4, 4, 0.5), {}, [0b01, 0b11, 0b10, 0b11], id="a container in the shared pool"),
+        pytest.param((5, 4, 4), {}, [0b01, 0b10, 0b11], id="one each would take a third NUMA node"),
+        pytest.param((5, 4, 4, 0.5), {}, [0b01, 0b10, 0b11, 0b11], id="a container in the shared pool"),
         pytest.param((5, 4, 4), {"closeness": CLOSENESS_OFF}, [0b11] * 3, id="CPUs ignore devices"),
         pytest.param((2, 2), {}, [0b01, 0b01], id="a small pod"),
     ],

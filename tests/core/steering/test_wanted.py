@@ -66,12 +66,27 @@ def test_a_deleted_pod_s_memory_is_free():
     assert machine.turn(sized((2, 50)), PACK).mask == 0b01
 
 
-@pytest.mark.parametrize(("scope", "masks"), [(Scope.CONTAINER, [0b01, 0b10]), (Scope.POD, [0b10])])
+@pytest.mark.parametrize(("scope", "masks"), [(Scope.CONTAINER, [0b10, 0b10]), (Scope.POD, [0b10])])
 def test_the_containers_of_one_pod_add_up(scope, masks):
     machine = Machine(hardware(scope=scope))
     homes(machine, PACK, (2, 20))
     units = machine.turn(sized((2, 25), (2, 25)), PACK).prediction.units
     assert [one.mask for one in units.values()] == masks
+
+
+@pytest.mark.parametrize(
+    ("containers", "masks"),
+    [
+        pytest.param([(4, 24), (1, 1)], [0b10, 0b10], id="the sidecar follows"),
+        pytest.param([(1, 1), (4, 24)], [0b10, 0b10], id="the sidecar leads"),
+        pytest.param([(4, 8), (1, 1)], [0b01, 0b01], id="both fit"),
+        pytest.param([(4, 60), (1, 10)], [0b10, 0b01], id="each container's own memory comes first"),
+    ],
+)
+def test_a_sidecar_stays_with_its_database_under_the_scope_container(containers, masks):
+    machine = Machine(hardware())
+    homes(machine, PACK, (8, 50))
+    assert [one.mask for one in machine.turn(sized(*containers), PACK).prediction.units.values()] == masks
 
 
 def test_an_init_container_leads_its_pod_to_where_the_whole_pod_fits_and_then_counts_nowhere():
