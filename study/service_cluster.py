@@ -146,6 +146,9 @@ class _Alignment:
     nodes: Sequence[Node]
     pods_on: Mapping[str, Collection[PodKey]]
 
+    def is_nri(self, node: str) -> bool:
+        return False
+
     def slots(self, node: str, request: Amounts) -> int:
         return sum(free // request[GPU] for free in self.nodes[int(node)].books.state)
 

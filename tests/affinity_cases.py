@@ -6,6 +6,7 @@ import random
 from pathlib import Path
 
 import yaml
+from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL
 from numaplace.core.scheduling.batch import KUEUE_PREFERRED_TOPOLOGY, KUEUE_TOPOLOGY_ANNOTATIONS
 
 CASES = yaml.safe_load((Path(__file__).parent / "cases/affinity.yaml").read_text())
@@ -26,7 +27,10 @@ def manifest(case):
     spec = {"containers": containers("containers"), "initContainers": containers("init")}
     if "pod" in case:
         spec["resources"] = {"limits": case["pod"]}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": case["id"]}, "spec": spec}
+    metadata = {"name": case["id"]} | (
+        {"labels": {EXCLUSIVE_LABEL: case["label"]}} if "label" in case else {}
+    )
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
 _INDEX, _RAY = "apps.kubernetes.io/pod-index", {"ray.io/node-type": "worker"}
@@ -118,4 +122,9 @@ def generated(seed):
         topologies = [key for key in KUEUE_TOPOLOGY_ANNOTATIONS if key != KUEUE_PREFERRED_TOPOLOGY]
         key = chance.choice([*topologies, "kueue.x-k8s.io/workload"])
         pod["metadata"]["annotations"] = {key: "true"}
+    if wish := chance.choice(["", "", "", "true", "true", "Yes", "false", "OFF", "maybe"]):
+        pod["metadata"].setdefault("labels", {})[EXCLUSIVE_LABEL] = wish
+        resources = chance.choice(pod["spec"]["containers"])["resources"]
+        if "cpu" in resources["limits"] and (lower := chance.choice(["", "", "cpu", "memory"])):
+            resources["requests"] = {lower: {"cpu": "250m", "memory": "32Mi"}[lower]}
     return pod

@@ -77,3 +77,12 @@
 - id: device-class
   containers: [{deviceclass.resource.kubernetes.io/gpu.nvidia.com: 2}]
   request: {deviceclass.resource.kubernetes.io/gpu.nvidia.com: 2}
+- id: labelled-database-beside-a-sidecar
+  label: "true"
+  init: [{cpu: 8, memory: 16Gi}]
+  containers: [{intel.com/vf: 1, cpu: 4, memory: 8Gi}, {cpu: 2, hugepages-2Mi: 64Mi}]
+  request: {intel.com/vf: 1, cpu: 4, memory: 8192}
+- id: labelled-to-opt-out
+  label: "false"
+  containers: [{intel.com/vf: 1, cpu: 4, memory: 8Gi}]
+  request: {intel.com/vf: 1}

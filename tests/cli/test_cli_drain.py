@@ -752,3 +752,24 @@ def test_no_choice_of_the_scheduler_strands_a_replica(fit, seeds):
             assert len(evicted(result)) == 4
             assert always_scheduled([sizes[name.partition("-")[0]] for name in evicted(result)], nodes), seed
     assert 0 < plans < len(seeds)
+
+
+@pytest.mark.parametrize(
+    ("label", "memory", "is_nri", "expected"),
+    [
+        ("true", "1Gi", True, NO_ROOM),
+        ("true", "1Gi", False, ""),
+        ("false", "2Gi", True, ""),
+        ("false", "2Gi", False, NO_ROOM),
+    ],
+)
+def test_a_replica_s_label_for_exclusive_cpus_counts_on_the_nodes_that_follow_it(
+    fit, label, memory, is_nri, expected
+):
+    """The free GPUs of ``b`` are beside only two CPUs. With 1Gi, the replica is Burstable."""
+    resources = {"limits": {GPU: "1", "cpu": "4", "memory": "2Gi"}, "requests": {"memory": memory}}
+    cluster = chat_cluster(labels={"app": "chat", "numaplace.io/exclusive-cpus": label}, resources=resources)
+    cluster.states["b"] |= {"nri": is_nri, "policy": "best-effort", "cpus": {"allocatable": "30-63"}}
+    found = problem(fit(cluster))
+    assert found.startswith(expected)
+    assert bool(found) == bool(expected)

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 from gate.gate_site import PODS, REJECT, VF, gate_site
+from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL
 from numaplace.gate import unbound
 from waiting import until
 
@@ -62,6 +63,16 @@ async def test_only_pods_that_may_need_a_turn_get_one(site):
     await show(site, *kinds)
     assert [await reads_of(site, name) for name in kinds] == [0, 0, 0, 0]
     assert [one["pod"]["metadata"]["name"] for one in site.daemons["n1"].turns] == ["guaranteed", "init"]
+
+
+async def test_a_burstable_pod_that_asks_for_exclusive_cpus_is_announced_with_its_label(site):
+    for value in ("false", "true"):
+        metadata = {"labels": {EXCLUSIVE_LABEL: value}}
+        site.pod(value, {"cpu": "1", "memory": "1Gi"}, metadata=metadata, status={"qosClass": "Burstable"})
+    await show(site, "false", "true")
+    assert [await reads_of(site, name) for name in ("false", "true")] == [0, 0]
+    [turn] = site.daemons["n1"].turns
+    assert turn["pod"]["metadata"]["labels"] == {EXCLUSIVE_LABEL: "true"}
 
 
 @pytest.mark.parametrize("age", [1, 3600])

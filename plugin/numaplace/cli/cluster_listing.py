@@ -30,6 +30,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL, wish_of
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid, container_of, parse_amounts
 from numaplace.core.scheduling.drain.cluster import (
     CORDON,
@@ -161,7 +162,9 @@ def _pod(line: PodLine) -> ClusterPod:
     # differ between the pods of a Job or StatefulSet, so they are blanked unless a spread constraint needs
     # them.
     spec = line._replace(name="", node="", deleted="", owner="", labels=line.labels if line.spread else "")
-    requests, constraints, unchecked = _spec(spec, is_scheduled=bool(line.node))
+    labels = _strings(line.labels)
+    wish = wish_of(labels.get(EXCLUSIVE_LABEL))
+    requests, constraints, unchecked = _spec(spec, is_scheduled=bool(line.node), wants_exclusive=wish)
     return ClusterPod(
         namespace=sys.intern(line.namespace),
         name=line.name,
@@ -169,7 +172,7 @@ def _pod(line: PodLine) -> ClusterPod:
         is_ready=line.ready == "True",
         is_terminating=bool(line.deleted),
         has_ended=line.phase in ("Succeeded", "Failed"),
-        labels=_strings(line.labels),
+        labels=labels,
         owner=_owner(line.namespace, line.owner),
         requests=requests,
         constraints=constraints,
@@ -181,7 +184,9 @@ def _pod(line: PodLine) -> ClusterPod:
 
 
 @lru_cache(maxsize=_CACHED_VALUES)
-def _spec(line: PodLine, *, is_scheduled: bool) -> tuple[Requests, Constraints, tuple[str, ...]]:
+def _spec(
+    line: PodLine, *, is_scheduled: bool, wants_exclusive: bool | None
+) -> tuple[Requests, Constraints, tuple[str, ...]]:
     constraints, unchecked = _constraints(line), tuple(_unchecked(line))
     if affinity := tuple(_pod_term(term, line.namespace) for term in _objects(line.pod_affinity)):
         # A required pod affinity cannot be checked in two cases. If this pod is already scheduled, the pods
@@ -191,7 +196,7 @@ def _spec(line: PodLine, *, is_scheduled: bool) -> tuple[Requests, Constraints, 
             unchecked += ("required pod affinity",)
         else:
             constraints = replace(constraints, affinity=affinity)
-    return _requests(line), constraints, unchecked
+    return _requests(line, wants_exclusive=wants_exclusive), constraints, unchecked
 
 
 @lru_cache(maxsize=_CACHED_VALUES)
@@ -202,7 +207,7 @@ def _owner(namespace: str, text: str) -> Owner | None:
     return Owner(str(reference["kind"]), namespace, str(reference["name"]))
 
 
-def _requests(line: PodLine) -> Requests:
+def _requests(line: PodLine, *, wants_exclusive: bool | None) -> Requests:
     sidecars = line.sidecar_names.split()
     init_containers = (
         _container(text, ContainerKind.SIDECAR if name in sidecars else ContainerKind.INIT)
@@ -217,6 +222,7 @@ def _requests(line: PodLine) -> Requests:
         pod_level=bool(line.pod_requests),
         pod_requests=parse_amounts(_strings(line.pod_requests).items()),
         overhead=parse_amounts(_strings(line.overhead).items()),
+        wants_exclusive=wants_exclusive,
     )
     return Requests.of(pod)
 

@@ -13,6 +13,7 @@ from msgspec import field
 
 from numaplace.adapters.apiserver.decode import decode, entries_of, only_keys
 from numaplace.adapters.apiserver.objects import ChoiceLabels, KnownPod
+from numaplace.core.model.exclusive_label import wish_of
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.scheduling.affinity import PREFERRED
 from numaplace.core.scheduling.batch import KUEUE_PREFERRED_TOPOLOGY, KUEUE_TOPOLOGY_ANNOTATIONS
@@ -156,7 +157,13 @@ def read_new_pod(body: bytes) -> NewPod:
     spec, labels = request.object.spec, request.object.metadata.labels or ChoiceLabels()
     controller = next((one.kind for one in request.object.metadata.owner_references if one.controller), "")
     model = KnownPod(
-        PodUid(""), "", "", spec, controller_kind=controller, declines_marker=labels.declines_marker
+        PodUid(""),
+        "",
+        "",
+        spec,
+        controller_kind=controller,
+        declines_marker=labels.declines_marker,
+        wants_exclusive=wish_of(labels.exclusive),
     ).read()
     if model is None:
         raise ValueError("the pod's spec is malformed, or has too many containers or resources")

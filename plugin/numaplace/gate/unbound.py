@@ -28,6 +28,7 @@ import msgspec
 
 from numaplace.adapters.apiserver.decode import decode
 from numaplace.adapters.apiserver.objects import Change, Kind
+from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL, wish_of
 from numaplace.gate.waiting import WAITS, Waiting
 from numaplace.util.recent import Recent
 
@@ -46,11 +47,16 @@ class _Condition(msgspec.Struct):
     message: str = ""
 
 
+class _Labels(msgspec.Struct):
+    exclusive: str | None = msgspec.field(default=None, name=EXCLUSIVE_LABEL)
+
+
 class _Part(msgspec.Struct, rename="camel"):
     """The fields that this module reads from a pod's metadata, spec and status."""
 
     uid: str = ""
     creation_timestamp: datetime | None = None
+    labels: _Labels | None = None
     containers: tuple[_Container, ...] = ()
     init_containers: tuple[_Container, ...] = ()
     qos_class: str = ""
@@ -85,7 +91,8 @@ def _watched(text: msgspec.Raw) -> WatchedPod:
     pod = decode(text, _Pod)
     # Only the name of an extended resource has a slash.
     extended = any(b"/" in bytes(one.resources) for one in (*pod.spec.containers, *pod.spec.init_containers))
-    is_ordinary = pod.status.qos_class in ("BestEffort", "Burstable") and not extended
+    asks_for_cpus = pod.metadata.labels and wish_of(pod.metadata.labels.exclusive)
+    is_ordinary = pod.status.qos_class in ("BestEffort", "Burstable") and not (extended or asks_for_cpus)
     created = pod.metadata.creation_timestamp
     is_kept = not is_ordinary and len(text) <= MAX_COPY_BYTES
     is_waiting = any(WAITS in one.message for one in pod.status.conditions)

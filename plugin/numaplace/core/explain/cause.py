@@ -21,6 +21,7 @@ from numaplace.core.explain.resize import MAX_NUMA_NODES, resized_pods
 from numaplace.core.managers.admission import UNEXPECTED_ADMISSION_ERROR, Scope
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.managers.cpu.static import StaticCpuPolicy, exclusive_cpus, pod_exclusive_cpus
+from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL, REQUIREMENT, qualifies, why_not_guaranteed
 from numaplace.core.model.mask import masks_by_width
 from numaplace.core.model.names import (
     CPU,
@@ -34,6 +35,7 @@ from numaplace.core.model.names import (
 )
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 from numaplace.core.model.podresources import PodUse, ids_by_resource
+from numaplace.core.model.text import listed
 from numaplace.core.prediction.merge_cost import (
     MERGING_POLICIES,
     QUICK_SECONDS,
@@ -197,8 +199,8 @@ def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lam
     The search tries each change in the model of the kubelet, and calls ``proceed`` before each trial. If
     ``proceed`` returns false, the search ends with the changes that are verified so far.
     """
-    node = known.model
-    cause = Cause(pod, shared=dict(_shared(node, pod)), node_policy=node.policy, nri=known.view.nri)
+    node, nri, pod = known.model, known.view.nri, known.view.labelled(pod)
+    cause = Cause(pod, shared=dict(_shared(node, pod, nri=nri)), node_policy=node.policy, nri=nri)
     if node.policy is None or node.cpu is None or node.memory is None:
         return replace(cause, unknown=node.problem or "the kubelet's configuration is not known")
     if len(pod.in_order) > MAX_CONTAINERS:
@@ -396,9 +398,11 @@ class _Search:
 def _differences(pod: Pod, resized: Pod) -> Iterator[NewAmount]:
     for before, after in zip(pod.in_order, resized.in_order, strict=True):
         for name, amount in after.requests.items():
-            if amount != before.requests[name]:
+            # A container that a label pins counts with its memory limit.
+            had = before.limits.get(name, before.requests[name])
+            if after.limits.get(name, amount) != had:
                 unit = 1000 if name == CPU else 1
-                yield NewAmount(before.name, name, before.requests[name] // unit, amount // unit)
+                yield NewAmount(before.name, name, had // unit, amount // unit)
 
 
 def _blocking_memory(snapshot: Snapshot, mask: int) -> Iterator[tuple[PodKey, int, int]]:
@@ -455,23 +459,32 @@ def _doubts(known: KnownNode, pod: Pod) -> Iterator[str]:
         yield "init containers of running pods keep CPUs or devices that the kubelet does not report"
 
 
-def _shared(node: KubeletModel, pod: Pod) -> Iterator[tuple[str, str]]:
+def _shared(node: KubeletModel, pod: Pod, *, nri: bool) -> Iterator[tuple[str, str]]:
     """Yield the name of each container that gets no exclusive CPUs, with the reason.
 
-    The rules are those of ``guaranteedCPUs`` in the kubelet's CPU manager.
+    The rules are those of ``guaranteedCPUs`` in the kubelet's CPU manager, unless a label replaces them.
     """
     if node.cpu is None:
+        return
+    if pod.placed is not None:
+        yield from (
+            (one.name, _why_not_placed(pod, one)) for one in pod.in_order if one.name not in pod.placed
+        )
         return
     if not isinstance(node.cpu, StaticCpuPolicy):
         why = "the kubelet's cpuManagerPolicy is none"
     elif pod.pod_level:
         why = "the pod has pod-level resources (spec.resources)"
     elif pod.qos is not QosClass.GUARANTEED:
-        faults = [fault for one in pod.in_order if (fault := _not_guaranteed(one))]
+        faults = [fault for one in pod.in_order if (fault := why_not_guaranteed(one))]
         more = f", and {len(faults) - 3} more" if len(faults) > 3 else ""
         why = f"the pod is {pod.qos}, not Guaranteed, because {', and '.join(faults[:3])}{more}"
     else:
         why = ""
+    if why and pod.wants_exclusive and not nri:
+        why += f"; the label {EXCLUSIVE_LABEL} counts only under nri.mode: exclusive"
+    elif why and nri and (names := [one.name for one in pod.in_order if qualifies(one)]):
+        why += f'; the label {EXCLUSIVE_LABEL}: "true" would pin {listed(names)}'
     for one in pod.in_order:
         if why:
             yield one.name, why
@@ -479,11 +492,9 @@ def _shared(node: KubeletModel, pod: Pod) -> Iterator[tuple[str, str]]:
             yield one.name, f"its cpu request ({one.requests[CPU]}m) is not a whole number"
 
 
-def _not_guaranteed(container: Container) -> str:
-    unlimited = [name for name in (CPU, MEMORY) if not container.limits.get(name)]
-    if unlimited:
-        return f"container {container.name} has no limit for {' or '.join(unlimited)}"
-    unequal = [name for name in (CPU, MEMORY) if container.requests.get(name, 0) != container.limits[name]]
-    if unequal:
-        return f"container {container.name} requests less {' and '.join(unequal)} than its limit"
-    return ""
+def _why_not_placed(pod: Pod, container: Container) -> str:
+    if not pod.wants_exclusive:
+        return f'the pod has the label {EXCLUSIVE_LABEL}: "false"'
+    if container.kind is ContainerKind.INIT:
+        return f"the label {EXCLUSIVE_LABEL} pins no init container"
+    return f"the label {EXCLUSIVE_LABEL} needs {REQUIREMENT}"

@@ -100,9 +100,7 @@ def _with_amount(node: KubeletModel, pod: Pod, container: str, resource: Resourc
     first.
     """
     unit, step = 1000 if resource == CPU else 1, _step(node, resource)
-    sizes = {
-        one.name: one.whole_cpus if resource == CPU else one.requests.get(resource, 0) for one in pod.in_order
-    }
+    sizes = {one.name: amounts_of(pod, one).get(resource, 0) for one in pod.in_order}
     if container:
         changed = {container: to}
     else:

@@ -9,8 +9,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.managers.memory.requests import pod_requests
+from numaplace.core.model.exclusive_label import under_nri
 from numaplace.core.model.kinds import usual_kind
-from numaplace.core.model.names import CPU, MARKER, MEMORY, Amounts, ResourceName, is_memory
+from numaplace.core.model.names import CPU, MARKER, MEMORY, Amounts, ResourceName
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Pod
 from numaplace.core.scheduling.keys import (
@@ -60,12 +62,14 @@ def request_of(
 ) -> Request:
     """Return the pod's request.
 
-    ``claimed`` counts the devices of the pod's DRA claims, by the resource name of their DeviceClass.
+    ``claimed`` counts the devices of the pod's DRA claims, by the resource name of their DeviceClass. The pod
+    has no node yet, so its ``EXCLUSIVE_LABEL`` is taken to mean that it is for the nodes that follow it.
     """
+    pod = under_nri(pod)
     amounts = amounts_of(pod, None)
     if MEMORY in amounts:
         # Also count the sizes of hugepages that only init containers request.
-        amounts |= {name: size for name, size in pod.effective_limits.items() if size and is_memory(name)}
+        amounts |= {name: size for name, size in pod_requests(pod, since_1_38=True).items() if size}
     for name, count in (claimed or {}).items():
         amounts[name] = amounts.get(name, 0) + count
     names = by_importance(name for name in amounts if has_labels(name, ignored))[:MAX_POD_RESOURCES]

@@ -7,9 +7,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import fsum
 
+from numaplace.core.managers.cpu.static import exclusive_cpus
+from numaplace.core.model.exclusive_label import under_nri
 from numaplace.core.model.located import LocatedResources, kinds_of
 from numaplace.core.model.names import PodKey, ResourceName, is_memory
-from numaplace.core.model.pod import ContainerKind, Pod, QosClass
+from numaplace.core.model.pod import ContainerKind, Pod
 from numaplace.core.state.gpu_nics import gpu_nics
 from numaplace.core.state.misaligned import misaligned_containers
 from numaplace.core.state.snapshot import Snapshot
@@ -91,21 +93,17 @@ def imbalance_of(shares: Shares) -> dict[ResourceName, float]:
 
 
 def unpinned_containers(snapshot: Snapshot, specs: Iterable[Pod]) -> dict[PodKey, dict[str, int]]:
-    """Return the containers that are eligible for exclusive CPUs and have none.
+    """Return the containers that would get exclusive CPUs under NRI, and have none.
 
     The result maps each pod to these containers, and each container to the number of CPUs that it requests.
     """
     pinned = {(pod.key, one.name) for pod in snapshot.pods for one in pod.containers if one.cpus}
     found: dict[PodKey, dict[str, int]] = defaultdict(dict)
-    for pod in specs:
-        if pod.qos is QosClass.GUARANTEED and not pod.pod_level:
-            for one in pod.in_order:
-                if (
-                    one.whole_cpus
-                    and one.kind is not ContainerKind.INIT
-                    and (pod.key, one.name) not in pinned
-                ):
-                    found[pod.key][one.name] = one.whole_cpus
+    for pod in map(under_nri, specs):
+        for one in pod.in_order:
+            is_lacking = one.kind is not ContainerKind.INIT and (pod.key, one.name) not in pinned
+            if is_lacking and (cpus := exclusive_cpus(pod, one)):
+                found[pod.key][one.name] = cpus
     return dict(found)
 
 

@@ -15,6 +15,7 @@ from numaplace.core.managers.admission import Scope
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.managers.memory.unbound import requests_any, with_counted_memory
 from numaplace.core.model.device import Device
+from numaplace.core.model.exclusive_label import under_nri
 from numaplace.core.model.located import LocatedResources, kinds_of, locate
 from numaplace.core.model.names import (
     CPU,
@@ -188,8 +189,13 @@ class NodeView:
         snapshot = with_first_touch(self.snapshot, kinds_of(self.located))
         return replace(self, nri=True, unbound_memory=unbound_memory, snapshot=snapshot)
 
+    def labelled(self, pod: Pod) -> Pod:
+        """Return the pod as the node's managers see it. Only numaplace's follow ``EXCLUSIVE_LABEL``."""
+        return under_nri(pod) if self.nri else pod
+
     def counted(self, pod: Pod) -> Pod:
         """Return the pod without the containers that will take nothing from a particular NUMA node."""
+        pod = self.labelled(pod)
         return with_counted_memory(pod, requests_any(self.numa_resources)) if self.unbound_memory else pod
 
     def with_claims(self, claims: Claims) -> NodeView:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Protocol
 
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
+from numaplace.core.model.exclusive_label import under_nri
 from numaplace.core.model.mask import union_of, width
 from numaplace.core.model.names import DeviceId, IdsByResource
 from numaplace.core.model.pod import Pod
@@ -20,6 +21,7 @@ from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.prediction.cpus import cpus_ahead
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.state import StateUnknown, cpu_state_of
+from numaplace.core.state.attribution import Specs
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.util.deadline import Interrupt
@@ -61,6 +63,12 @@ class ContainerCpus:
     def __init__(self, kubelet: Callable[[], KubeletModel], planner: Callable[[], Planner | None]) -> None:
         self._kubelet = kubelet
         self._planner = planner
+
+    def labelled(self, specs: Specs) -> Specs:
+        """Return the specs as the node's CPU manager sees them (``core.model.exclusive_label``)."""
+        if self._planner() is None:
+            return specs
+        return replace(specs, pods={key: under_nri(pod) for key, pod in specs.pods.items()})
 
     def added_to(
         self,

@@ -22,7 +22,7 @@ from numaplace.simulate.scenario.kubelet import has_configuration, pod_level_gat
 from numaplace.simulate.scenario.manifests import objects_of, unlisted
 from numaplace.simulate.scenario.no_effect import no_effect_notes
 from numaplace.simulate.scenario.node import read_machine
-from numaplace.simulate.scenario.not_applied import claim_notes, missing_resource_notes
+from numaplace.simulate.scenario.not_applied import claim_notes, missing_resource_notes, without_nri_notes
 from numaplace.simulate.scenario.placement import read_shares, with_placement
 from numaplace.simulate.scenario.records import Create, Enforcement, Machine, Running, Scenario
 from numaplace.simulate.scenario.running import read_running
@@ -123,6 +123,7 @@ def _read(keys: Keys, documents: Sequence[Node]) -> Scenario:
         *step_notes,
         *ignored,
         *claim_notes(pods),
+        *(() if scenario.enforcement is Enforcement.NRI else without_nri_notes(arriving)),
         *missing_resource_notes(arriving, machine),
         *_hugepage_notes(scenario),
     )

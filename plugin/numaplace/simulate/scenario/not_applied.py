@@ -6,17 +6,19 @@ known to have no effect. The note says which object to supply instead.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import product
 
 from numaplace.adapters.kubelet.config.within import CONFIGZ
 from numaplace.config.yamlfile.document import Node, Section, at, is_null, text_at
 from numaplace.config.yamlfile.kubernetes_fields import names
 from numaplace.config.yamlfile.readers import did_you_mean
+from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL, wish_of
 from numaplace.core.model.marker import INJECT_LABEL, is_declining
 from numaplace.core.model.names import MARKER, ResourceName
 from numaplace.core.model.pod import Pod
 from numaplace.core.model.text import listed
-from numaplace.simulate.scenario.pods import declines_marker
+from numaplace.simulate.scenario.pods import declines_marker, wants_exclusive
 from numaplace.simulate.scenario.records import Machine
 
 MOST_NAMED = 5
@@ -69,22 +71,32 @@ def ignored_label_notes(labelled: Mapping[str, str], why: str) -> Iterator[str]:
         yield f"{where}: ignoring the label {INJECT_LABEL} of Namespace {name}: {why}"
 
 
-def misplaced_opt_out_notes(owner: Node, template: Node, *, subject: str) -> Iterator[str]:
-    """Yield a note if the opt-out stands only where a cluster ignores it. A pod is its own template."""
-    if declines_marker(template):
-        return
-    places = (
-        (*path, section, INJECT_LABEL) for path in _METADATA_PATHS for section in ("labels", "annotations")
-    )
-    for place in places:
-        for node in (template, owner):
-            if is_declining(text_at(node, *place)) and (found := at(node, *place)):
-                whose = "the pod" if owner is template else "the pod template"
+def misplaced_label_notes(owner: Node, template: Node, *, subject: str) -> Iterator[str]:
+    """Yield a note for each label of numaplace that a cluster would ignore. A pod is its own template."""
+    whose = "the pod" if owner is template else "the pod template"
+
+    def misplaced(label: str, counts: Callable[[str], bool], *, effect: str) -> Iterator[str]:
+        for path, section, node in product(_METADATA_PATHS, ("labels", "annotations"), (template, owner)):
+            if counts(text_at(node, *path, section, label)) and (found := at(node, *path, section, label)):
                 yield (
-                    f"{found.where}: {subject}: ignoring the {place[-2].removesuffix('s')} {INJECT_LABEL}: "
-                    f"it opts out only in metadata.labels of {whose}"
+                    f"{found.where}: {subject}: ignoring the {section.removesuffix('s')} {label}: "
+                    f"it {effect} only in metadata.labels of {whose}"
                 )
                 return
+
+    if not declines_marker(template):
+        yield from misplaced(INJECT_LABEL, is_declining, effect="opts out")
+    if wants_exclusive(template) is None:
+        yield from misplaced(EXCLUSIVE_LABEL, lambda value: wish_of(value) is not None, effect="counts")
+        if found := at(template, "metadata", "labels", EXCLUSIVE_LABEL):
+            allowed = '"true" or "false"'
+            yield f"{found.where}: {subject}: ignoring the label {EXCLUSIVE_LABEL}: it must be {allowed}"
+
+
+def without_nri_notes(pods: Iterable[Pod]) -> Iterator[str]:
+    if labelled := [pod.name for pod in pods if pod.wants_exclusive is not None]:
+        named = listed(labelled, most=MOST_NAMED)
+        yield f"the label {EXCLUSIVE_LABEL} of {named} counts only under placement.enforcement: nri"
 
 
 def claim_notes(pods: Iterable[Pod]) -> Iterator[str]:

@@ -17,7 +17,7 @@ from numaplace.core.model.names import PodKey, ResourceName
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.simulate.scenario.manifests import Workload, is_manifest, read_manifests
 from numaplace.simulate.scenario.marker import with_marker
-from numaplace.simulate.scenario.not_applied import ignored_label_notes, misplaced_opt_out_notes
+from numaplace.simulate.scenario.not_applied import ignored_label_notes, misplaced_label_notes
 from numaplace.simulate.scenario.pods import NAME, read_short_pod
 from numaplace.simulate.scenario.records import (
     DEFAULT_NAMESPACE,
@@ -107,7 +107,7 @@ class _History:
             self.create([opened])
         else:
             pod = read_short_pod(opened)
-            self.notes += misplaced_opt_out_notes(opened.section, opened.section, subject=f"pod {pod.name}")
+            self.notes += misplaced_label_notes(opened.section, opened.section, subject=f"pod {pod.name}")
             self._add(pod, partial(keys.problem, name=kind), where=keys.place(kind))
 
     def create(self, objects: Sequence[Keys], *, need_pods: bool = True) -> None:

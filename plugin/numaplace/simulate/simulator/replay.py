@@ -20,9 +20,11 @@ def replayed(scenario: Scenario) -> Scenario:
 def as_created(running: Running) -> Pod:
     """Return the pod to create for a running pod.
 
-    A pod that holds exclusive CPUs or pinned memory is made Guaranteed, even if its spec is not known.
+    A pod that holds exclusive CPUs or pinned memory is made Guaranteed, even if its spec is not known. A pod
+    with ``EXCLUSIVE_LABEL`` has a spec.
     """
-    if running.pod.qos is not QosClass.GUARANTEED and any(held.cpus or held.memory for held in running.held):
+    is_as_specified = running.pod.qos is QosClass.GUARANTEED or running.pod.wants_exclusive is not None
+    if not is_as_specified and any(held.cpus or held.memory for held in running.held):
         return replace(running.pod, containers=tuple(map(as_guaranteed, running.pod.containers)))
     return running.pod
 

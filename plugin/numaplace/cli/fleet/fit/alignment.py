@@ -25,8 +25,15 @@ class FleetAlignment:
 
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
+        self._nri: dict[str, bool] = {}
         self._stocks: dict[str, Mapping[ResourceName, Stock]] = {}
         self._slots: dict[tuple[str, frozenset[tuple[ResourceName, int]]], int] = {}
+
+    def is_nri(self, node: str) -> bool:
+        if node not in self._nri:
+            state = self._fleet.node(node).state
+            self._nri[node] = state is not None and state.nri
+        return self._nri[node]
 
     def slots(self, node: str, request: Amounts) -> int:
         """Return how many pods with this request the node can align.

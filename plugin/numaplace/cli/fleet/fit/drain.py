@@ -182,8 +182,10 @@ def _step_notes(step: Step, cluster: Cluster, alignment: FleetAlignment) -> Iter
         yield f"kubectl refuses to evict running pods with an emptyDir: {names}. {EMPTY_DIR_ADVICE}."
     if step.unchecked:
         yield f"Not checked for {step.group.owner}: {', '.join(step.unchecked)}."
-    request = step.group.replica.requests.aligned
-    for doubt in sorted({doubt for node in step.room_on for doubt in alignment.doubts(node, request)}):
+    requests = {
+        node: step.group.replica.requests.aligned_on(nri=alignment.is_nri(node)) for node in step.room_on
+    }
+    for doubt in sorted({doubt for node in requests for doubt in alignment.doubts(node, requests[node])}):
         yield f"For {step.group.owner}, {doubt}."
 
 

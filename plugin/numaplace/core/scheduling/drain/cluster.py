@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from numaplace.core.managers.amounts import amounts_of
+from numaplace.core.model.exclusive_label import under_nri
 from numaplace.core.model.names import Amounts, PodKey, ResourceName, is_extended_resource
 from numaplace.core.model.pod import Pod
 from numaplace.core.scheduling.drain.selectors import Labels, Selector, matches
@@ -134,19 +135,27 @@ class Requests:
     """A pod's requests.
 
     ``total`` is the request that the scheduler counts. ``aligned`` has the devices, whole CPUs and bytes that
-    need NUMA alignment. ``devices`` has only the devices of ``aligned``.
+    need NUMA alignment, and ``under_nri`` has them for a node on which numaplace assigns the CPUs.
+    ``devices`` has only the devices.
     """
 
     total: Amounts
     aligned: Amounts
+    under_nri: Amounts
     devices: Amounts
+
+    def aligned_on(self, *, nri: bool) -> Amounts:
+        return self.under_nri if nri else self.aligned
 
     @classmethod
     def of(cls, pod: Pod) -> Requests:
         total = {name: amount for name, amount in pod.effective_requests.items() if amount}
-        aligned = {name: amount for name, amount in amounts_of(pod, None).items() if has_hardware(name)}
+        aligned, labelled = (
+            {name: amount for name, amount in amounts_of(one, None).items() if has_hardware(name)}
+            for one in (pod, under_nri(pod))
+        )
         devices = {name: amount for name, amount in aligned.items() if is_extended_resource(name)}
-        return cls({**total, PODS: 1}, aligned, devices)
+        return cls({**total, PODS: 1}, aligned, labelled, devices)
 
 
 @dataclass(frozen=True, slots=True)

@@ -46,16 +46,19 @@ def distinct_pods(pods: Sequence[ClusterPod]) -> Iterator[ClusterPod]:
 class Demand:
     """The requirements of the pod for which a node is to be freed.
 
-    ``request`` is the user's request, and ``pod`` a Pending pod that matches it, if any. For each resource
-    that needs NUMA alignment, ``aligned`` has the user's amount or the pod's amount, whichever is larger.
-    ``request`` and ``aligned`` count whole CPUs.
+    ``request`` is the user's request, and ``pod`` a Pending pod that matches it, if any. ``request``
+    counts whole CPUs.
     """
 
     def __init__(self, cluster: Cluster, request: Amounts, pod: ClusterPod | None = None) -> None:
         self._cluster, self.request, self.pod = cluster, request, pod
-        self.aligned = Counter(request) | Counter(pod.requests.aligned if pod else {})
         self._sums = Counter(_as_sums(request)) | Counter(pod.requests.total if pod else {})
         self._limits = self._limits_without(())
+
+    def aligned_on(self, name: str, alignment: Alignment) -> Amounts:
+        """Return what needs NUMA alignment on the node: the larger of the user's and the pod's amounts."""
+        of_pod = self.pod.requests.aligned_on(nri=alignment.is_nri(name)) if self.pod else {}
+        return Counter(self.request) | Counter(of_pod)
 
     def has_room_on(self, name: str, alignment: Alignment) -> bool:
         """Return whether the node meets all of these requirements now, without any eviction.
@@ -71,7 +74,8 @@ class Demand:
         # resource, it belongs to a DRA driver, and does not count as lacking.
         if any(one in node.allocatable or one not in self.request for one in self.lacking(name)):
             return False
-        return self.aligned == self.request or alignment.has_room(name, self.aligned, without=())
+        aligned = self.aligned_on(name, alignment)
+        return aligned == self.request or alignment.has_room(name, aligned, without=())
 
     def mismatch(self, node: ClusterNode) -> str:
         """Return why no eviction can make the node suitable, or an empty string if evictions may help.

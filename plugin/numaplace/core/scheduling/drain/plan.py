@@ -193,7 +193,9 @@ class Planner:
             bool(evicted)
             and not demand.lacking(node, evicted)
             and demand.accepts_neighbours(self._cluster.nodes[node], evicted)
-            and self._alignment.has_room(node, demand.aligned, without={pod.key for pod in evicted})
+            and self._alignment.has_room(
+                node, demand.aligned_on(node, self._alignment), without={pod.key for pod in evicted}
+            )
         )
 
     def _obstacle(

@@ -28,6 +28,9 @@ from numaplace.core.scheduling.drain.groups import Group
 class Alignment(Protocol):
     """The nodes' NUMA state, which the API server does not have. Requests have whole CPUs."""
 
+    def is_nri(self, node: str) -> bool:
+        """Return whether numaplace assigns the node's CPUs."""
+
     def slots(self, node: str, request: Amounts) -> int:
         """Return how many pods with this request the node can align; 0 if that is not known."""
 
@@ -66,11 +69,14 @@ class Destinations:
             if slots:
                 slots = min([slots, *(limit.on(node) for limit in limits)])
             if slots:
-                slots = min(slots, self._alignment.slots(node.name, replica.requests.aligned))
+                slots = min(slots, self._alignment.slots(node.name, self._aligned(replica, node)))
             if slots:
                 for limit in limits:
                     limit.take(node, slots)
                 yield node, slots
+
+    def _aligned(self, replica: ClusterPod, node: ClusterNode) -> Amounts:
+        return replica.requests.aligned_on(nri=self._alignment.is_nri(node.name))
 
     def _taken(
         self, replica: ClusterPod, rivals: Sequence[ClusterPod], *, node: ClusterNode, slots: int
@@ -81,11 +87,11 @@ class Destinations:
         always count. Any other resource counts only if the node has too little of it for all slots and all
         rivals together.
         """
-        free = self._cluster.free[node.name]
+        free, aligned = self._cluster.free[node.name], self._aligned(replica, node)
         scarce = {
             name: amount
             for name, amount in replica.requests.total.items()
-            if name in replica.requests.aligned
+            if name in aligned
             or free[name] < slots * amount + sum(rival.requests.total.get(name, 0) for rival in rivals)
         }
         for rival in rivals:
