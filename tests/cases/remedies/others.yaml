@@ -103,6 +103,8 @@ doctor's tests:
   # Judged by the daemon's list of split pods.
   tests/daemon/features/pinning/test_daemon_nri_recipe.py::test_a_split_pod_is_listed_while_it_runs_and_recreating_it_helps:
     [nri pods-split]
+  tests/daemon/features/pinning/test_daemon_exclusive_label.py::test_each_remedy_of_a_hint_removes_it:
+    [nri databases-unpinned, nri label-changed, nri label-without-effect]
 
 # The remaining findings of doctor, by check.
 doctor:

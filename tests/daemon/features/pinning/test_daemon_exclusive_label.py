@@ -5,18 +5,27 @@ The node has two NUMA nodes with 7 assignable CPUs, 32 GiB and 8 VFs each.
 
 from __future__ import annotations
 
+import asyncio
+import io
+import json
 from dataclasses import replace
 from typing import NamedTuple
 
+import msgspec
 import pytest
 from cluster_site import NODE, env_of
-from daemon_site import MACHINE, VF, build_site, until
+from daemon_site import MACHINE, VF, build_site, fetch, until
 from doubles.apiserver import FakeApiServer
 from doubles.runtime import FakeRuntime
 from nri_site import PATIENT_RUNTIME, Node
 from numaplace.adapters.host.host import parse_cpulist
 from numaplace.adapters.nri.values import Resources
+from numaplace.api.state import State
+from numaplace.cli.console import Console
+from numaplace.cli.main import main
 from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL
+from numaplace.core.scheduling.room import Arrival, Room
+from numaplace.core.state.claims import NO_CLAIMS
 from numaplace.demo.emulator import ContainerSpec, PodSpec
 
 GIB = 1 << 30
@@ -86,6 +95,20 @@ class LabelNode(Node):
         self.runtime.pods[sandbox.id] = sandbox
         for one in boxes:
             await self.start(sandbox, one.name, one.cgroup)
+
+    async def hints(self):
+        """Return the details of the warnings of ``doctor`` about NRI, by their codes."""
+        env = {"NUMAPLACE_CONFIG": str(self.site.root / "config.yaml")}
+        console = Console(out=io.StringIO(), err=io.StringIO(), env=env)
+        await asyncio.to_thread(main, ["doctor", "-ojson"], console)
+        found = json.loads(console.out.getvalue())["findings"]
+        return {
+            one["code"]: one["detail"] for one in found if (one["check"], one["level"]) == ("nri", "warning")
+        }
+
+    async def delete(self, name):
+        await self.runtime.stop_pod(f"sandbox-{name}")
+        self.api.delete("default", name)
 
     def exclusive_cpus(self, name, container="main"):
         """Return the container's CPUs, unless they include the reserved ones, which only the pool has."""
@@ -187,3 +210,93 @@ async def test_a_labelled_pod_s_device_goes_where_its_cpus_fit(node):
         await node.launch(served, "big", [DATABASE._replace(cpus=(5, 5))])
         await node.launch(served, "db", [BACKUP, DATABASE._replace(vfs=1)], "true")
     assert node.numa_nodes("db") == {cpu // 8 for cpu in node.exclusive_cpus("db")} == {1}
+
+
+async def test_a_device_follows_cpus_that_only_another_container_s_label_gives(node):
+    """The VF's own container has no CPUs, and the declining pod's CPUs must not count."""
+    async with node.exclusive("most-allocated") as served:
+        await node.launch(served, "big", [DATABASE._replace(cpus=(5, 5))])
+        await node.launch(served, "declined", [DATABASE._replace(vfs=1)], "false")
+        await node.launch(served, "db", [BACKUP._replace(vfs=1), DATABASE], "true")
+    assert node.numa_nodes("declined") == {0}
+    assert node.site.nodes_of(node._admissions["db"], "side") == {1}
+    assert {cpu // 8 for cpu in node.exclusive_cpus("db")} == {1}
+
+
+CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+
+
+async def test_doctor_names_the_sidecar_of_a_database_but_no_ordinary_service(node):
+    pods = {
+        "operated": ([DATABASE, PROXY], {"owner": "Cluster", **CLAIM}),
+        "set": ([DATABASE, BACKUP], {"owner": "StatefulSet"}),
+        "web": ([DATABASE, PROXY], {"owner": "ReplicaSet"}),
+        "ray": ([DATABASE, PROXY], {"owner": "RayCluster"}),
+        "job": ([DATABASE, BACKUP], {"owner": "Job", "restartPolicy": "Never", **CLAIM}),
+        "agent": ([DATABASE, BACKUP], {"owner": "DaemonSet", **CLAIM}),
+        "small": ([DATABASE._replace(cpus=(1, 1)), BACKUP], {"owner": "StatefulSet"}),
+        "elastic": ([DATABASE._replace(cpus=(2, 4)), BACKUP], {"owner": "StatefulSet"}),
+        "alone": ([DATABASE._replace(gib=(2, 4))], {"owner": "StatefulSet"}),
+        "guaranteed": ([DATABASE], {"owner": "StatefulSet"}),
+    }
+    async with node.exclusive() as served:
+        for name, (boxes, more) in pods.items():
+            await node.launch(served, name, boxes, **more)
+        assert await node.hints() == {
+            "databases-unpinned": "default/operated shares the CPUs of main, as container side requests less "
+            "cpu and memory than its limit; default/set shares the CPUs of main, as container side has no "
+            "limit for cpu or memory"
+        }
+
+
+async def test_each_remedy_of_a_hint_removes_it(node):
+    boxes, unlimited = [DATABASE, BACKUP], [DATABASE._replace(gib=(4, 0)), BACKUP]
+
+    async def relabel(label):
+        known = served.node.services.pods
+        node.publish("db", boxes, label)
+        await until(lambda: known.specs.pods["default", "db"].wants_exclusive is (label == "true"))
+
+    async with node.exclusive() as served:
+        await node.launch(served, "db", boxes)
+        assert (await node.hints()).keys() == {"databases-unpinned"}
+        await relabel("false")
+        assert await node.hints() == {}
+        await relabel("true")
+        assert await node.hints() == {
+            "label-changed": "default/db started with a label for 0 exclusive CPUs, and now has one for 3"
+        }
+        await node.delete("db")
+        await node.launch(served, "unlimited", unlimited, "true")
+        assert (await node.hints()).keys() == {"label-without-effect"}
+        await node.delete("unlimited")
+        await node.launch(served, "limited", boxes, "true")
+        assert await node.hints() == {}
+
+
+async def test_the_state_and_the_fit_labels_count_what_the_label_pins(node):
+    """``assess`` and ``report`` replay the state's pods, and the fit labels subtract arriving pods."""
+    pods = {"asks": ([DATABASE, BACKUP], "true"), "declines": ([DATABASE._replace(cpus=(2, 2))], "false")}
+
+    async def unpinned():
+        await served.listed(1)
+        state = msgspec.json.decode((await fetch(served.node.port, "/state"))[1], type=State)
+        return {one.name: one.cpus for one in state.unpinned}
+
+    async with node.serving("follow", env=env_of(node.site, node.api)) as served:
+        for name, (boxes, label) in pods.items():
+            await node.launch(served, name, boxes, label)
+        assert await unpinned() == {"asks": {"main": 3}}
+    await node.runtime.until_connected(connected=False)
+    async with node.exclusive() as served:
+        assert await unpinned() == {}
+        services = served.node.services
+        for name, (boxes, label) in pods.items():
+            node.publish(f"next-{name}", boxes, label)
+            await until(lambda name=name: served.knows(f"next-{name}"))
+        arrivals = [Arrival(services.pods.specs.pods["default", f"next-{name}"]) for name in pods]
+        free = [
+            sum(Room(services.view(), NO_CLAIMS, arrivals=some).compute["cpu"].free.values())
+            for some in ((), arrivals[:1], arrivals[1:])
+        ]
+        assert free == [11, 8, 11]
