@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from cluster.fresh import Fresh
 from cluster.testsite import NodeSite
 from docs.stories_page import DATABASES, yaml_block
-from harness.pods import Pod
+from harness.pods import Container, Pod
 from harness.topology import SimulatedTopology
 from harness.waiters import until
 
@@ -44,6 +44,13 @@ class Replicas:
         """Count the replicas by the NUMA node of the CPUs that the runtime has given them."""
         return Counter(numa for pod in REPLICAS for numa in self._fresh.numa_nodes(pod))
 
+    def sidecar_cpus(self) -> set[frozenset[int]]:
+        return {
+            self._fresh.large[pod["spec"]["nodeName"]].cpus(one["containerID"].removeprefix("containerd://"))
+            for pod in self._api.items(_PODS)
+            for one in pod["status"]["initContainerStatuses"]
+        }
+
     def starts(self) -> dict[str, int]:
         """Return how many pods of each name were scheduled, plus the restarts of the last one's container."""
         events = self._api.items("/api/v1/namespaces/default/events?fieldSelector=reason%3DScheduled")
@@ -55,9 +62,10 @@ class Replicas:
 
 
 @contextmanager
-def page_node(fresh: Fresh, node: NodeSite) -> Iterator[Replicas]:
+def page_node(fresh: Fresh, node: NodeSite, *, with_sidecar: bool = False) -> Iterator[Replicas]:
     """Give the node EKS's reservations, and start the replicas. They stay there, as with local volumes."""
     spec = Pod.of("db", yaml_block("limits: {cpu", DATABASES)["limits"]).manifest()["spec"]
+    spec["initContainers"] = [Container("backup", sidecar=True).manifest()] if with_sidecar else []
     spec["nodeSelector"] = {"kubernetes.io/hostname": node.name}
     labels = {"app": "db"}
     wanted = {

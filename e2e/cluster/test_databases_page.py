@@ -32,8 +32,13 @@ def node(fresh: Fresh, request: pytest.FixtureRequest) -> NodeSite:
 
 
 @pytest.fixture
-def replicas(fresh: Fresh, node: NodeSite) -> Iterator[Replicas]:
-    with page_node(fresh, node) as running:
+def with_sidecar() -> bool:
+    return True
+
+
+@pytest.fixture
+def replicas(fresh: Fresh, node: NodeSite, with_sidecar: bool) -> Iterator[Replicas]:
+    with page_node(fresh, node, with_sidecar=with_sidecar) as running:
         yield running
 
 
@@ -63,18 +68,24 @@ def assert_the_removal_returns_all_cpus(fresh: Fresh, node: NodeSite, neighbour:
 def test_the_page(fresh: Fresh, node: NodeSite, replicas: Replicas) -> None:
     (neighbour,) = fresh.run(node, {"cpu": "100m"})
     install(fresh, node)
+    assert {fresh.cpus(pod) for pod in REPLICAS} == {fresh.cpus(neighbour)}
+    section(fresh, node, "Sidecars").run()
+    assert replicas.balance() == {0: 3, 1: 3}
     section(fresh, node, "Restart the databases").run()
     section(fresh, node, "Verify it").run()
     assert replicas.balance() == {0: 3, 1: 3}
-    assert replicas.starts() == dict.fromkeys(REPLICAS, 2)
+    assert replicas.starts() == dict.fromkeys(REPLICAS, 3)
+    assert replicas.sidecar_cpus() == {fresh.cpus(neighbour)}
     assert [len(fresh.cpus(pod)) for pod in REPLICAS] == [4] * len(REPLICAS)
     assert fresh.cpus(neighbour) == ALL_CPUS.difference(*map(fresh.cpus, REPLICAS))
     assert len(fresh.cpus(neighbour)) == len(ALL_CPUS) - 4 * len(REPLICAS)
 
     assert_the_removal_returns_all_cpus(fresh, node, neighbour)
-    assert replicas.starts() == dict.fromkeys(REPLICAS, 2)
+    assert replicas.starts() == dict.fromkeys(REPLICAS, 3)
+    assert replicas.sidecar_cpus() == {ALL_CPUS}
 
 
+@pytest.mark.parametrize("with_sidecar", [False], ids=["Guaranteed"])
 @pytest.mark.parametrize("node", [0], ids=["1.37"], indirect=True)
 def test_the_removal_without_a_restart(fresh: Fresh, node: NodeSite, replicas: Replicas) -> None:
     """All pods are older than numaplace, so none has its annotation."""

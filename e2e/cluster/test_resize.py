@@ -38,17 +38,14 @@ def quota_of(site: Site, pod: Pod) -> str:
     return site.kubectl("--namespace=default", "exec", pod.name, "--", *command).split()[0]
 
 
-def resize(site: Site, pod: Pod, **amounts: str) -> str:
+def resize(site: Site, pod: Pod, kinds: tuple[str, ...] = ("requests", "limits"), **amounts: str) -> str:
     """Resize the pod's container, which must keep running; return its CPUs."""
     before = status_of(site, pod)
-    container = {"name": "main", "resources": {"limits": amounts, "requests": amounts}}
+    container = {"name": "main", "resources": dict.fromkeys(kinds, amounts)}
     patch = json.dumps({"spec": {"containers": [container]}})
     site.kubectl("--namespace=default", "patch", "pod", pod.name, "--subresource=resize", "--patch", patch)
     until(
-        lambda: all(
-            amounts.items() <= status_of(site, pod)["resources"][kind].items()
-            for kind in ("requests", "limits")
-        ),
+        lambda: all(amounts.items() <= status_of(site, pod)["resources"][kind].items() for kind in kinds),
         "the kubelet to apply the resize",
         limit_seconds=90,
         detail=lambda: site.api.get(f"{PODS}/{pod.name}")["status"],
@@ -114,3 +111,30 @@ def test_a_resize_takes_and_returns_an_exclusive_cpu(site: Site) -> None:
 
         assert (resize(site, pod, cpu="500m"), cpus_of(site, neighbor)) == ("0-1", "0-1")
         site.both.clear()
+
+
+@pytest.mark.parametrize(("label", "cpus"), [(None, "0-1"), ("true", "1")])
+def test_a_resize_pins_a_burstable_pod_only_by_its_label(site: Site, label: str | None, cpus: str) -> None:
+    node, pod = site.node, Pod.of(unique("burstable"), {"cpu": "1", "memory": "64Mi"})
+    manifest = pod.manifest()
+    manifest["metadata"]["labels"] = {"numaplace.io/exclusive-cpus": label} if label else {}
+    manifest["spec"]["nodeName"] = node.name
+    manifest["spec"]["containers"][0]["resources"]["requests"] = {"cpu": "100m", "memory": "32Mi"}
+    with node.kubelet_with(POD_CGROUPS):
+        site.configure(
+            "least-allocated", over={"config": {"nri": {"mode": "exclusive", "reservedCPUs": "0"}}}
+        )
+        wait_until_connected(node)
+        site.api.create(PODS, manifest)
+        site.kubectl(
+            "--namespace=default",
+            "wait",
+            "--for=condition=Ready",
+            f"pod/{pod.name}",
+            "--timeout=90s",
+            limit_seconds=100,
+        )
+        assert cpus_of(site, pod) == "0-1"
+        assert resize(site, pod, ("requests",), cpu="1") == cpus
+        assert (resize(site, pod, ("requests",), cpu="500m"), quota_of(site, pod)) == ("0-1", "100000")
+        site.kubectl("--namespace=default", "delete", "pod", pod.name)
