@@ -75,3 +75,21 @@ def test_all_pods_count_while_versions_of_the_scheduler_disagree(kind, amounts, 
     pods = {("ns", name): exclusive_requests(Pod(name, "ns", name, *spec)) for name, spec in specs.items()}
     found = counted_pods(pods, FingerprintMethod.EXCLUSIVE, in_zones={"cpu", "memory", "vendor/gpu"})
     assert found == (method, [("ns", name) for name in counted])
+
+
+@pytest.mark.parametrize(
+    ("label", "amounts", "method", "counted"),
+    [
+        (True, {"cpu": "4"}, FingerprintMethod.ALL, ["idle", "p"]),
+        (True, {"cpu": "4", "vendor__gpu": "1"}, FingerprintMethod.EXCLUSIVE, ["p"]),
+        (False, {"cpu": "4", "memory": "1Gi"}, FingerprintMethod.EXCLUSIVE, ["p"]),
+    ],
+)
+def test_the_fingerprint_has_a_labelled_pod_and_stays_that_of_the_scheduler(label, amounts, method, counted):
+    idle, labelled = (
+        Pod("i", "ns", "idle", (container(),)),
+        Pod("p", "ns", "p", (container(**amounts),), wants_exclusive=label),
+    )
+    pods = {one.key: exclusive_requests(one) for one in (idle, labelled)}
+    found = counted_pods(pods, FingerprintMethod.EXCLUSIVE, in_zones={"cpu", "memory", "vendor/gpu"})
+    assert found == (method, [("ns", name) for name in counted])

@@ -58,12 +58,14 @@ class ExclusiveRequests:
     The module's docstring describes the older and the newer rule. ``in_any_container`` says whether the older
     rule counts the pod. The other two fields are the inputs of the newer rule, and cover only app containers
     and sidecars. ``cpus_or_memory`` says whether they request exclusive CPUs or memory, and ``extended``
-    names the extended resources that they request.
+    names the extended resources that they request. Neither rule knows ``is_labelled``, which says that the
+    pod asks numaplace for exclusive CPUs (``core.model.exclusive_label``).
     """
 
     in_any_container: bool
     cpus_or_memory: bool = False
     extended: frozenset[ResourceName] = frozenset()
+    is_labelled: bool = False
 
 
 UNREADABLE = ExclusiveRequests(in_any_container=True)
@@ -83,6 +85,7 @@ def exclusive_requests(pod: Pod, *, guaranteed: bool | None = None) -> Exclusive
         has_exclusive_resources(pod, guaranteed=guaranteed),
         guaranteed and any(map(_has_cpus_or_memory, long_running)),
         frozenset(name for container in long_running for name in container.requests if _is_extended(name)),
+        bool(pod.wants_exclusive),
     )
 
 
@@ -92,10 +95,12 @@ def counted_pods(
     """Return the method to publish and the pods that it counts.
 
     numaplace does not know which rule the scheduler's version uses. So while the two rules disagree about any
-    pod, the method ``all`` is published. That method means the same in every version.
+    pod, the method ``all`` is published. That method means the same in every version. So is it while both
+    rules overlook a labelled pod, or a scheduler would trust zones that lack the pod's CPUs.
     """
     if method is FingerprintMethod.EXCLUSIVE and all(
         requests.in_any_container == (requests.cpus_or_memory or not requests.extended.isdisjoint(in_zones))
+        and (requests.in_any_container or not requests.is_labelled)
         for requests in pods.values()
     ):
         return method, [key for key, requests in pods.items() if requests.in_any_container]

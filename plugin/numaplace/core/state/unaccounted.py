@@ -23,7 +23,8 @@ def is_unaccounted(state: NodeState, specs: Specs) -> bool:
     listed = state.listed
     if listed.observation is None:
         return True
-    if any(map(has_exclusive_resources, state.logs.announced.incoming_pods(specs, listed))):
+    incoming = state.logs.announced.incoming_pods(specs, listed)
+    if any(has_exclusive_resources(pod) or pod.wants_exclusive for pod in incoming):
         return True
     allocatable = listed.observation.allocatable
     return any(

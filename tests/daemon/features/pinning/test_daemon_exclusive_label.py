@@ -38,16 +38,19 @@ class Box(NamedTuple):
     cpus: tuple[float, float] = (0, 0)
     gib: tuple[int, int] = (0, 0)
     vfs: int = 0
+    pages: int = 0
 
     @property
     def cgroup(self):
         request, limit = self.cpus
-        return Resources(max(2, int(request * 1024)), int(limit * 100_000), 100_000, self.gib[1] * GIB)
+        cpu = max(2, int(request * 1024)), int(limit * 100_000), 100_000
+        return Resources(*cpu, self.gib[1] * GIB, hugepages={"1GB": self.pages * GIB} if self.pages else {})
 
     @property
     def manifest(self):
         def amounts(side):
             all_ = {"cpu": self.cpus[side], "memory": self.gib[side] * GIB, VF: self.vfs}
+            all_["hugepages-1Gi"] = self.pages * GIB
             return {name: str(amount) for name, amount in all_.items() if amount}
 
         return {"name": self.name, "resources": {"requests": amounts(0), "limits": amounts(1)}}
@@ -221,6 +224,18 @@ async def test_a_device_follows_cpus_that_only_another_container_s_label_gives(n
     assert node.numa_nodes("declined") == {0}
     assert node.site.nodes_of(node._admissions["db"], "side") == {1}
     assert {cpu // 8 for cpu in node.exclusive_cpus("db")} == {1}
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["sidecar first", "database first"])
+async def test_the_hugepages_of_a_shared_sidecar_count_beside_its_device(node, order):
+    for numa in (0, 1):
+        directory = f"sys/devices/system/node/node{numa}/hugepages/hugepages-1048576kB"
+        node.site.host.tree.file(f"{directory}/nr_hugepages", "8")
+    async with node.exclusive("most-allocated") as served:
+        await node.launch(served, "db", [PROXY._replace(vfs=1, pages=6), DATABASE][::order], "true")
+        await node.launch(served, "next", [Box("main", (1, 1), (1, 1), pages=4)])
+    assert [cpu // 8 for name in ("db", "next") for cpu in node.exclusive_cpus(name)] == [0, 0, 0, 1]
+    assert not node.exclusive_cpus("db", "side")
 
 
 CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
