@@ -5,20 +5,20 @@ intersects unequal masks, and its result may have no room at all. For example, 4
 32, and 64 GiB need one. The CPUs' hint 0-2 and the memory's hint 0-1 then merge to 0-1, which may be full.
 
 So the planner considers only the sets of NUMA nodes that hold all CPUs, devices, hugepages and bound memory
-of the request. The leading devices come first, and get a seat (``seats``). Around each possible seat, all
-else comes from the nearest NUMA nodes that have room, and from as few of those as possible. A request without
-devices has no seat, and takes the fewest NUMA nodes.
+of the request. The leading devices come first, and get one of the ``planned_masks``. Around each of those,
+all else comes from the nearest NUMA nodes that have room, and from as few of them as possible. A request
+without devices takes the fewest NUMA nodes.
 
 Each of these criteria then breaks the ties of those above it:
 
-1. No far seat, and then the most CPUs on the seat and on its sockets.
+1. No far planned mask, and then the most CPUs on that mask and on its sockets.
 2. The fewest NUMA nodes, and then the fewest sockets.
 3. Unbound memory, which Linux takes from other NUMA nodes if necessary: the fewest NUMA nodes and sockets
    together with those others, and then the most local bytes.
 4. The least distance, and then the fewest NUMA nodes whose CPUs later pods with devices will need.
 5. The strategy's score, and then the lowest ids.
 
-A machine has at most 1,023 sets (``allocator.MAX_PINNED_NUMA_NODES``), and 252 seats of one size.
+A machine has at most 1,023 sets (``allocator.MAX_PINNED_NUMA_NODES``), and 252 planned masks of one size.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from numaplace.core.model.mask import mask_of, narrowest, union_of, width
 from numaplace.core.model.names import MEMORY, ResourceName
 from numaplace.core.pinning.allocator import Allocator
 from numaplace.core.pinning.offers import Offer, Unbound, hold
-from numaplace.core.pinning.seats import cpus_nearby, near_seats, sets_around, with_cpus
+from numaplace.core.pinning.planned_masks import cpus_nearby, near_masks, sets_around, with_cpus
 from numaplace.core.placement.leading import LocalCpus
 from numaplace.core.topology_manager.compare import Criteria, Rule, best_of, compare
 from numaplace.core.topology_manager.hint import Hint
@@ -45,11 +45,11 @@ from numaplace.core.topology_manager.select import Selection
 class Fewest(Selection):
     """The choice among the narrowest sets that hold a request.
 
-    ``seats`` are those that are not far; it is empty unless some are. ``lost_by`` has the rule by which each
-    other candidate has lost, and ``offers`` the hints that were compared.
+    ``planned_masks`` are those that are not far; it is empty unless some are. ``lost_by`` has the rule by
+    which each other candidate has lost, and ``offers`` the hints that were compared.
     """
 
-    seats: tuple[int, ...] = ()
+    planned_masks: tuple[int, ...] = ()
     lost_by: Mapping[int, Rule] = field(default_factory=dict)
     offers: Mapping[ResourceName, Offer] = field(default_factory=dict)
 
@@ -71,10 +71,13 @@ def fewest(
     ``near.divide_cpus``.
     """
     leaders = [offers[name] for name in leading]
-    narrowest_seats = narrowest(0, union_of(one.nodes for one in leaders), partial(hold, leaders))
-    if narrowest_seats:
-        seats = with_cpus(allocator.topology, narrowest_seats, leaders=leaders, cpus=cpus)
-        around = {seat: sets_around(allocator.topology, seat | home, offers, cpus) for seat in seats}
+    narrowest_masks = narrowest(0, union_of(one.nodes for one in leaders), partial(hold, leaders))
+    if narrowest_masks:
+        planned_masks = with_cpus(allocator.topology, narrowest_masks, leaders=leaders, cpus=cpus)
+        around = {
+            planned: sets_around(allocator.topology, planned | home, offers, cpus)
+            for planned in planned_masks
+        }
     else:
         nodes = union_of(offer.nodes for offer in offers.values())
         around = {0: narrowest(home, nodes, partial(hold, offers.values()))}
@@ -93,9 +96,9 @@ def fewest(
 
     extent = cache(partial(_extent, allocator))
     near: list[int] = []
-    if narrowest_seats:
-        near = near_seats(allocator.topology, around, offers)
-        nearby = cpus_nearby(allocator.topology, {seat: around[seat] for seat in near}, cpus)
+    if narrowest_masks:
+        near = near_masks(allocator.topology, around, offers)
+        nearby = cpus_nearby(allocator.topology, {planned: around[planned] for planned in near}, cpus)
         keep_least(lambda mask: (mask not in nearby, -nearby.get(mask, 0)), Rule.CLOSEST)
         keep_least(lambda mask: (width(mask),), Rule.NARROWEST)
     keep_least(extent, Rule.CLOSEST)
@@ -117,7 +120,7 @@ def fewest(
         structural=best_of(left, criteria.structural()),
         rule=compare(best_of(others, criteria), chosen, criteria).rule if others else last_rule,
         candidates=tuple(hints.values()),
-        seats=tuple(near) if near != narrowest_seats else (),
+        planned_masks=tuple(near) if near != narrowest_masks else (),
         lost_by=lost_by | {hint.mask or 0: compare(chosen, hint, criteria).rule for hint in others},
         offers=scored,
     )

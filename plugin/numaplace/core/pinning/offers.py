@@ -1,4 +1,4 @@
-"""Says which sets of NUMA nodes can hold each resource of a request (``fewest``, ``seats``)."""
+"""Says which sets of NUMA nodes can hold each resource of a request (``fewest``, ``planned_masks``)."""
 
 from __future__ import annotations
 

@@ -40,5 +40,5 @@ class Requester:
     """The devices of the pod's init containers, which the kubelet passes on to the next containers."""
     cpu_mask: int = 0
     """The NUMA nodes from which the container will get its exclusive CPUs; 0 if none, or not known."""
-    seats: tuple[int, ...] = ()
+    planned_masks: tuple[int, ...] = ()
     """The NUMA masks for the leading devices, if NRI's plan rules out others (``core.pinning.fewest``)."""

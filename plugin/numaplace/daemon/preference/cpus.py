@@ -87,7 +87,7 @@ class ContainerCpus:
             nodes = planner.plan_for(requester.pod, requester.container, interrupt=limit)
             return replace(
                 request,
-                requester=replace(requester, cpu_mask=nodes.cpu_mask, seats=nodes.seats),
+                requester=replace(requester, cpu_mask=nodes.cpu_mask, planned_masks=nodes.planned_masks),
                 strict_mask=nodes.cpu_mask if settings.strict else 0,
                 free_cpus=planner.free_cpus(requester.pod),
             )

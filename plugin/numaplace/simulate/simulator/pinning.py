@@ -73,7 +73,7 @@ class PinningPlugin(PreferredPlugin):
         if planned.refusal:
             raise AllocationError(planned.refusal, reason=TOPOLOGY_AFFINITY_ERROR)
         mask = mask_for_devices(self._allocator, planned, container.name)
-        return PlannedNodes(mask, planned.containers[container.name].seats)
+        return PlannedNodes(mask, planned.containers[container.name].planned_masks)
 
     def free_cpus(self, pod: Pod) -> Mapping[int, int]:
         return free_cpus(self._allocator, self._ledger, pod)

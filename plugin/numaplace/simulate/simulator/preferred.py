@@ -83,7 +83,7 @@ class PreferredPlugin:
                 pending={name: n for name, n in asked.items() if name != call.resource and name not in held},
                 requested=frozenset(asked),
                 cpu_mask=nodes.cpu_mask,
-                seats=nodes.seats,
+                planned_masks=nodes.planned_masks,
             ),
             free_cpus=self.free_cpus(pod),
             strict_mask=nodes.cpu_mask if self._settings.strict else 0,
