@@ -152,7 +152,7 @@ def test_an_unaligned_container_starts_on_the_numa_node_with_the_most_free_cpus(
 
 @pytest.mark.parametrize(("gib", "expected"), [((2, 20), 0), ((20, 2), 1), ((2, 2), 1)])
 def test_cpus_that_fit_either_numa_node_go_beside_the_most_of_their_memory(gib, expected):
-    node = allocator(unbound_memory=True)
+    node = allocator()
     planned = plan(node, filled(node, (1, gib[0]), (4, gib[1])), pod("large", cpu=2, memory=40))
     assert cpus_by_node(planned.containers["main"].holding) == {expected: 2}
 

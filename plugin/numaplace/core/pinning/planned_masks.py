@@ -58,7 +58,7 @@ def near_masks(
 def cpus_nearby(
     topology: NumaTopology, around: Mapping[int, Sequence[int]], cpus: LocalCpus
 ) -> dict[int, int]:
-    """Count for each set the requested CPUs that its best planned mask has, plus those on that mask's sockets.
+    """Count for each set the requested CPUs that its best planned mask has, plus those on its sockets.
 
     The choice of devices cannot replace this: it counts a sidecar's CPUs as free, and ``closeness: off``
     makes it ignore CPUs.
