@@ -36,17 +36,19 @@ class ScriptedPlugins:
 
     def start(self, machine, vendor, resources):
         numa = {name: {id_: card.numa for id_, card in cards.items()} for name, cards in resources.items()}
-        return start_scripted(vendor, numa, directory=machine.directory, folder=machine.folder)
+        return start_scripted(
+            vendor, numa, directory=machine.directory, folder=machine.folder, session="-{session}"
+        )
 
     def fail_device(self, machine, vendor, id_):
         (machine.folder / f"{vendor}.failed").write_text(id_)
         machine.running[vendor].signal(signal.SIGUSR1)
 
 
-def start_scripted(vendor, numa_by_resource, *, directory, folder):
+def start_scripted(vendor, numa_by_resource, *, directory, folder, session=""):
     file = folder / f"{vendor}.json"
     file.write_text(json.dumps(numa_by_resource))
-    command = [sys.executable, "-m", "life.scripted_plugin", vendor, str(directory), str(file)]
+    command = [sys.executable, "-m", "life.scripted_plugin", vendor, str(directory), str(file), session]
     env = os.environ | {"PYTHONPATH": f"{_E2E}:{_E2E.with_name('tests')}"}
     return Process(command, folder / f"{vendor}.log", env=env)
 
