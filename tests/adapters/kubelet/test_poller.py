@@ -237,6 +237,19 @@ async def test_a_capacity_that_is_followed_is_as_new_as_the_list(source):
     assert source.allocatables == asked
 
 
+async def test_only_an_admission_does_not_wait_for_a_followed_capacity(source):
+    clock = Clock()
+    poller = Poller(source, clock=clock)
+    await poller.live(timeout_seconds=10)
+    poller.follow_allocatable(on=True)
+    clock.now += 1.0
+    await poller.begin_live()(10)
+    assert (source.lists, source.allocatables) == (2, 1)
+    admission = poller.begin_live()
+    assert await poller.live(timeout_seconds=10) is await admission(10)
+    assert (source.lists, source.allocatables) == (3, 2)
+
+
 async def test_a_followed_capacity_that_cannot_be_had_does_not_fail_the_list(source):
     clock = Clock()
     poller = Poller(source, clock=clock)

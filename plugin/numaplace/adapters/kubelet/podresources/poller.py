@@ -50,7 +50,7 @@ class PollerTimes:
 
     The capacity is read every ``allocatable_interval_seconds``. It is also read when a periodic List shows a
     device that the capacity lacks. While ``Poller.follow_allocatable`` is on, the capacity is read with each
-    List, but at most once in ``followed_interval_seconds``.
+    List except those of ``begin_live``, but at most once in ``followed_interval_seconds``.
     """
 
     interval_seconds: float = 5.0
@@ -98,6 +98,7 @@ class Poller:
         self._allocatable_stale = True
         self._first_allocatable_failed = False
         self._followed = False
+        self._unsent_may_follow = False
         self.excess = ""
         """The limit that the kubelet's latest capacity exceeds, as a clause; otherwise empty."""
 
@@ -123,7 +124,7 @@ class Poller:
         A failure raises ``PeerError``. If the timeout expires, the error's code is ``DEADLINE_EXCEEDED``. The
         List call then continues, and its result becomes ``latest``.
         """
-        return await self.begin_live()(timeout_seconds)
+        return await self._wait_for_list(self._request(may_follow=True), timeout_seconds)
 
     async def live_with_capacity(self, *, timeout_seconds: float) -> Observation:
         """Read the capacity, because other plugins' devices may have changed, and then call ``live``."""
@@ -133,9 +134,10 @@ class Poller:
     def begin_live(self) -> LiveList:
         """Request a List as ``live`` does, and return a function that waits for it.
 
-        The caller can do other work while the kubelet prepares its response.
+        The caller can do other work while the kubelet prepares its response. This is for the kubelet's calls
+        in an admission, so it does not wait for a followed capacity: only the gate's verdicts need that.
         """
-        return partial(self._wait_for_list, self._request())
+        return partial(self._wait_for_list, self._request(may_follow=False))
 
     async def _wait_for_list(
         self, task: asyncio.Task[Observation | PeerError], timeout_seconds: float
@@ -167,7 +169,7 @@ class Poller:
         try:
             while True:
                 self._wake.clear()
-                task = self._request()
+                task = self._request(may_follow=True)
                 await asyncio.wait({task})
                 if isinstance(task.result(), PeerError):
                     await self._pause(backoff.pause())
@@ -181,7 +183,7 @@ class Poller:
                 task.cancel()
             await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    def _request(self) -> asyncio.Task[Observation | PeerError]:
+    def _request(self, *, may_follow: bool) -> asyncio.Task[Observation | PeerError]:
         """Return the List that is still queued, or queue a new one."""
         if self._unsent is None or self._unsent.done():
             # A task clears ``_unsent`` when it sends its List. So a finished task in ``_unsent`` must have
@@ -189,6 +191,8 @@ class Poller:
             self._unsent = task = asyncio.create_task(self._list_when_allowed())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
+            self._unsent_may_follow = False
+        self._unsent_may_follow |= may_follow
         return self._unsent
 
     async def _list_when_allowed(self) -> Observation | PeerError:
@@ -197,7 +201,7 @@ class Poller:
         self._unsent = None
         self._in_flight += 1
         try:
-            observation = await self._observe()
+            observation = await self._observe(may_follow=self._unsent_may_follow)
         except PeerError as error:
             self._failing = True
             return error
@@ -210,11 +214,11 @@ class Poller:
             self.refresh_allocatable()
         return observation
 
-    async def _observe(self) -> Observation:
+    async def _observe(self, *, may_follow: bool) -> Observation:
         taken_at_seconds = self._clock()
         listing = self._source.list(timeout_seconds=self._times.call_timeout_seconds)
         first = self._allocatable is None and not self._first_allocatable_failed
-        if first or self._reads_allocatable_with_list():
+        if first or (may_follow and self._reads_allocatable_with_list()):
             pods, refreshed = await asyncio.gather(listing, self._read_allocatable(), return_exceptions=True)
             if isinstance(pods, BaseException):
                 raise pods
