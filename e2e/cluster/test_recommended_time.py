@@ -117,7 +117,7 @@ def test_timing(cluster: GatedCluster) -> None:
     ours, twins = sides = _sides(cluster)
     chance, count = Random(setting("SEED", "1")), 0
     processes = {"daemon": [one.daemon.process for one in ours.workers], "gate": cluster.replicas}
-    cpu_ms = dict.fromkeys(processes, 0.0)
+    cpu_ms, bindings = dict.fromkeys(processes, 0.0), cluster.metric("bindings_total")
     for _ in range(FILLS):
         before = {name: sum(one.cpu_ms for one in some) for name, some in processes.items()}
         for _ in range(NODES * GPUS_EACH):
@@ -143,7 +143,7 @@ def test_timing(cluster: GatedCluster) -> None:
         print(f"figure {name}: {median(times):.1f} ms (alone {median(twins.times[name]):.1f})")
     for name, each in cpu_ms.items():
         print(f"figure cpu_{name}: {each:.1f} ms (alone 0)")
-    assert cluster.metric("bindings_total") == {"unsteered": count}
+    assert cluster.metric("bindings_total") - bindings == {"unsteered": count}
     # The kubelet needs no preference for a node's last GPU.
     assert sum(one.metric("decisions_total").total() for one in ours.workers) >= count
     assert all(fit_labels(cluster.api.get(f"/api/v1/nodes/{one.name}")) for one in ours.workers)
