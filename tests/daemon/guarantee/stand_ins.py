@@ -108,7 +108,13 @@ _kubevirt = partial(StandIn, "a GPU device plugin for KubeVirt", socket="kubevir
 
 GPUS: Mapping[str, StandIn] = {
     "nvidia": _nvidia(_NVIDIA_NAMES, ids="{uuid}", choose=best_linked, ways=_ANY_WAY),
-    "time-slices": _nvidia(_NVIDIA_NAMES, ids="{uuid}::{part}", choose=least_busy, **_SHARES),
+    "time-slices": _nvidia(
+        _NVIDIA_NAMES,
+        socket="nvidia-{name}-3fa9c01e.sock",
+        ids="{uuid}::{part}",
+        choose=least_busy,
+        **_SHARES,
+    ),
     "mig": _nvidia(
         ("nvidia.com/mig-3g.40gb", "nvidia.com/gpu"),
         ids="MIG-{number:04}{part:04}-0000-5000-8000-00000000000a",
