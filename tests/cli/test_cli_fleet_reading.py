@@ -1,11 +1,11 @@
 """The commands for a cluster run in a daemon's container, which can have a small share of a core."""
 
 import asyncio
-import time
 
 from numaplace.api.client import DaemonClient
 from numaplace.cli.fleet.daemons import _fetch_states
 from numaplace.util.errors import PeerError
+from virtual_time import skip
 
 
 class SlowReader(DaemonClient):
@@ -14,7 +14,7 @@ class SlowReader(DaemonClient):
     async def request(self, path):
         try:
             async with asyncio.timeout(0.5):
-                time.sleep(0.005)  # noqa: ASYNC251
+                skip(0.005)
                 for _ in range(10):
                     await asyncio.sleep(0)
                 if "silent" in self.url:
