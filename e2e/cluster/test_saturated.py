@@ -30,7 +30,7 @@ AS_WITH_V2 = not IS_V2 and os.environ.get("NUMAPLACE_E2E_WEIGHTS") != "v1"
 JOB_MILLICORES = shares(0) * weight(1000) if AS_WITH_V2 else 1000
 """For each core. With v1, a smaller request has v2's ratio to a container that requests nothing."""
 SMALL = {"cpu": 1, "memory": "64Mi"}
-COUNT = 4
+COUNT = 4 if IS_V2 or AS_WITH_V2 else 2
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -107,12 +107,13 @@ def test_pods_and_commands(fresh: Fresh) -> None:
 
     with saturated(fresh):
         pods = run_pods(fresh, "a pod's start", SMALL | {NVIDIA: 1})
-        assert sorted(numa for pod in pods for numa in fresh.numa_nodes(pod)) == [0, 0, 1, 1]
+        assert [numa for pod in pods for numa in fresh.numa_nodes(pod)] == [0, 1] * (COUNT // 2)
         with timed("fit"):
             fits = fresh.shell(fit).out
         with timed("doctor"):
             found = findings()
-    assert (fits, found) == (fresh.shell(fit).out, findings())
+    assert fits == fresh.shell(fit).out
+    assert found ^ findings() == set()
     assert restarts(fresh) == 0
 
 

@@ -100,13 +100,13 @@ async def test_the_second_daemon_is_ready_and_changes_nothing_until_the_first_on
 
 
 async def test_the_second_daemon_is_not_ready_before_it_can_use_the_api_server(site, api, monkeypatch):
-    may_import, do_import = asyncio.Event(), ApiClient._import
+    may_import, do_import = asyncio.Event(), ApiClient.load
 
     async def import_slowly(self):
         await may_import.wait()
         await do_import(self)
 
-    monkeypatch.setattr(ApiClient, "_import", import_slowly)
+    monkeypatch.setattr(ApiClient, "load", import_slowly)
     async with site.serving(), site.serving(wait=False, http=http_anywhere(), env=env_of(site, api)) as new:
         status, text = await new.page("/readyz")
         assert (status, text.partition(":")[0]) == (503, "the kubelet's configuration is not known yet")

@@ -17,7 +17,6 @@ from numaplace.doctor.checks.table import CHECKS, examine
 from numaplace.doctor.collect import collect
 from numaplace.doctor.facts import Facts
 from numaplace.doctor.findings import Finding, Level, is_ok
-from virtual_time import monotonic
 from waiting import LIMIT_SECONDS
 from yaml_text import write_yaml
 
@@ -112,7 +111,6 @@ class Patient:
         given = {
             "own_procfs": self.host.roots.procfs,
             "usual_kubelet_file": self.site.root / "kubelet.yaml",
-            "clock": monotonic,
             "timeout_seconds": LIMIT_SECONDS,
             "uid": 0,
             **(reach or {}),

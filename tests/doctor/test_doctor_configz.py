@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Iterator
 
 import pytest
 from doctor_site import Patient
 from doubles.apiserver import FakeApiServer
+from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.doctor.findings import Level
+from starving import lose_cpu
 
 CHECK, NODE = "kubelet-config", "worker-1"
 
@@ -33,6 +36,22 @@ async def test_no_file_is_needed(running: Patient, api: FakeApiServer) -> None:
     report.one(CHECK, Level.OK, "topology-manager-aligns", "best-effort", f"configz of node {NODE}")
     report.one("steering", Level.OK, "steering-possible", "best-effort")
     assert not report.of(CHECK, Level.WARNING)
+
+
+async def test_slow_imports_on_a_busy_node_do_not_count(
+    running: Patient, api: FakeApiServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    load = ApiClient.load
+
+    async def load_slowly(client: ApiClient) -> None:
+        if not client.is_imported:
+            lose_cpu(20)
+            await asyncio.sleep(0.01)
+        await load(client)
+
+    monkeypatch.setattr(ApiClient, "load", load_slowly)
+    running.kubelet_file().unlink()
+    assert (await running.facts()).from_configz
 
 
 async def test_a_file_that_a_flag_overrides_is_reported(running: Patient, api: FakeApiServer) -> None:

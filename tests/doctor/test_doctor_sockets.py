@@ -8,10 +8,12 @@ from dataclasses import replace
 import pytest
 from daemon.daemon_site import pod
 from doctor_site import Patient, Report
+from numaplace.adapters.kubelet.podresources.client import SocketPodResources
 from numaplace.demo.emulator import Faults, RateLimit
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DirectoryFact, PathKind, SocketFact
 from numaplace.doctor.findings import Level
+from starving import starved
 
 
 def leave_socket(path) -> None:
@@ -94,6 +96,11 @@ async def test_pod_resources_elsewhere(running: Patient) -> None:
     found = report.problem("pod-resources", "socket-unreachable", "elsewhere.sock does not exist")
     assert "kubelet.podResourcesSocket" in found.advice
     report.one("registration", Level.OK, "socket-listening")
+
+
+async def test_doctors_own_wait_for_a_cpu_is_no_slow_list(running: Patient, monkeypatch) -> None:
+    monkeypatch.setattr(SocketPodResources, "list", starved(SocketPodResources.list, 3))
+    (await running.examine(deadline="2s")).one("pod-resources", Level.OK, "responding")
 
 
 async def test_a_slow_list(running: Patient) -> None:

@@ -80,4 +80,5 @@ def _node_name(config: Config, env: Mapping[str, str]) -> str:
 async def _connected(env: Mapping[str, str]) -> AsyncIterator[tuple[ApiClient, Credentials]]:
     credentials = find_credentials(env)
     with closing(ApiClient(credentials, user_agent=f"numaplace/{__version__}")) as client:
+        await client.load()
         yield client, credentials

@@ -164,7 +164,7 @@ async def test_the_gate_is_recognized_as_soon_as_a_slow_import_has_ended(api, cl
     clock = Clock()
     peers = Peers(client, Account(), clock)
     with monkeypatch.context() as importing:
-        importing.setattr(client, "_import", asyncio.Event().wait)
+        importing.setattr(client, "load", asyncio.Event().wait)
         importing.setattr("numaplace.adapters.apiserver.peers.LIST_SECONDS", 0)
         for _ in range(20):
             assert not await peers.account_has("infra/gate", "10.0.0.6")

@@ -79,7 +79,7 @@ class ApiClient:
         ``path`` must already be percent-encoded. ``limit_bytes`` replaces ``Limits.body_bytes`` for this
         response.
         """
-        await self._import()
+        await self.load()
         with failures():
             async with asyncio.timeout(self._limits.request_seconds):
                 session, response = await self._send(
@@ -95,7 +95,7 @@ class ApiClient:
         self, path: str, query: Mapping[str, str], *, silence_seconds: float
     ) -> AsyncIterator[AsyncIterator[bytes]]:
         """Provide the lines of a streamed response, until it ends or is silent for ``silence_seconds``."""
-        await self._import()
+        await self.load()
         with failures():
             async with asyncio.timeout(self._limits.request_seconds):
                 session, response = await self._send("GET", path, query)
@@ -114,7 +114,8 @@ class ApiClient:
             self._session.retire()
             self._session = None
 
-    async def _import(self) -> None:
+    async def load(self) -> None:
+        """Import the package, as the first request would. Call this before a time limit of your own."""
         if self.is_imported:
             return
         async with self._opening:
