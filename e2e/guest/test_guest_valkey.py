@@ -5,7 +5,6 @@ The judge is each process's own ``numa_maps``. On which CPUs the servers start i
 
 from __future__ import annotations
 
-import json
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
@@ -30,7 +29,12 @@ MACHINE = Machine((NUMA_NODE, NUMA_NODE), systemd=True, more_kernel_arguments="n
 PORTS = {f"db-{number}": 6380 + number for number in range(6)}
 KEYS, VALUE_BYTES = 1500, 16_000
 READ_ALL = f"EVAL \"for n=0,{KEYS - 1} do redis.call('bitcount','key:'..n) end return 1\" 0"
-AS_ON_THE_PAGE = {"goal": "spread", "nri": {"mode": "exclusive"}, "rescanInterval": "5m"}
+AS_ON_THE_PAGE = {
+    "strategy": "spread",
+    "placement": {"scope": "pod"},
+    "nri": {"mode": "exclusive", "memory": "prefer"},
+    "rescanInterval": "5m",
+}
 LIMIT_SECONDS = 600
 
 
@@ -107,10 +111,11 @@ class Servers:
 
     def check(self, homes: Mapping[str, int], when: str, report: Report) -> set[str]:
         """Compare ``inspect``, ``doctor`` and the metric with the kernel; return the servers they name."""
-        rows = re.findall(rf"default/(db-\d)-{NODE_NAME} .* (\d+)%", self._command("inspect"))
+        table = self._command("inspect").partition("PINNED POD")[2]
+        rows = re.findall(rf"default/(db-\d)-{NODE_NAME}\s.*?(\d+)%", table, re.DOTALL)
         shown = {name: int(percent) for name, percent in rows}
         own = {name: self.percent_on(name, numa) for name, numa in homes.items()}
-        checks = json.dumps(json.loads(self._command("doctor", "-o", "json")))
+        checks = self._command("doctor", "-o", "json")
         named = set(re.findall(rf"default/(db-\d)-{NODE_NAME}, container main was pinned late", checks))
         each = (f"{name} on {homes[name]}: {shown.get(name)} / {own[name]} %" for name in PORTS)
         report.lines.append(f"{when} (inspect / numa_maps): {'; '.join(each)}; doctor names {sorted(named)}")
