@@ -6,11 +6,12 @@ moves no pages, but it can choose the CPUs beside them.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from itertools import groupby, product
+from itertools import groupby
 
 from numaplace.core.managers.cpu.static import exclusive_cpus, pod_exclusive_cpus
-from numaplace.core.model.mask import nodes_of, width
+from numaplace.core.model.mask import mask_of, nodes_of, width
 from numaplace.core.model.names import MEMORY, Strategy
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.pinning.allocator import Allocator
@@ -49,28 +50,35 @@ def next_of(
     the pod that gains most. For example, ``least-allocated`` fills NUMA nodes 0 and 1 in turn. Of four
     replicas whose memory is on 1, 1, 1 and 0, three then get CPUs beside it.
     """
-    running = [pod for pod in alike if memory.get(pod.uid)]
-    if not running:
+    held = {pod.uid: memory[pod.uid] for pod in alike if memory.get(pod.uid)}
+    homes = _equal_homes(allocator, ledger, alike[0], interrupt=interrupt) if held else ()
+    if not homes:
         return alike[0], 0
+    wishes = {uid: max(sizes, key=sizes.__getitem__) for uid, sizes in held.items()}
+    demand = Counter(wishes.values())
 
-    def gain(choice: tuple[Pod, int]) -> int:
-        held, (node,) = memory.get(choice[0].uid, {}), nodes_of(choice[1])
-        return held.get(node, 0) - max((size for other, size in held.items() if other != node), default=0)
+    def gain(pod: Pod, node: int) -> int:
+        sizes = held.get(pod.uid, {})
+        return sizes.get(node, 0) - max((size for other, size in sizes.items() if other != node), default=0)
 
-    # A pod without memory gains nothing and loses nothing, so it takes a place that no other wants.
-    choices = product(alike, _equal_homes(allocator, ledger, running[0], interrupt=interrupt))
-    return max(choices, key=gain, default=(alike[0], 0))
+    # Under ``most-allocated``, the others follow the first pod, so the most wanted NUMA node comes first.
+    home = max(homes, key=lambda node: (demand[node], max(gain(pod, node) for pod in alike)))
+    # If none wants it, a pod without memory goes there, or else one from the most crowded NUMA node.
+    wanting = [pod for pod in alike if wishes.get(pod.uid) == home]
+    spare = [pod for pod in alike if pod.uid not in held]
+    crowded = [pod for pod in alike if demand[wishes.get(pod.uid, home)] == max(demand.values())]
+    return max(wanting or spare or crowded, key=lambda pod: gain(pod, home)), mask_of([home])
 
 
 def _equal_homes(allocator: Allocator, ledger: Ledger, pod: Pod, *, interrupt: Interrupt) -> list[int]:
-    """Return the masks of the single NUMA nodes among which only the lowest id would decide for the pod."""
+    """Return the NUMA nodes among which only the lowest id would decide for the pod."""
     plans = plan(allocator, ledger, pod, interrupt=interrupt, explain=False).containers.values()
     pinned = [one for one in plans if one.holding.cpu_bits]
     if not pinned or any(one.decision is not pinned[0].decision for one in pinned):
         return []
     result, is_scored = pinned[0].decision.result, pinned[0].options.strategy is not Strategy.NONE
     tied = (one.mask or 0 for one in result.preferred if not is_scored or one.score == result.hint.score)
-    return [mask for mask in tied if width(mask) == 1]
+    return [nodes_of(mask)[0] for mask in tied if width(mask) == 1]
 
 
 def is_squeezed(allocator: Allocator, ledger: Ledger, pod: Pod) -> bool:
