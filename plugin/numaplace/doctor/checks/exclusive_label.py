@@ -23,7 +23,7 @@ def label_hints(pods: Sequence[HintedPod]) -> Iterator[Finding]:
             f"stateful pods with whole CPUs are not pinned: {len(found)}",
             "; ".join(found[:MOST_NAMED]),
             f'add the label {EXCLUSIVE_LABEL}: "false" to leave them so, or "true" to pin them. In a pod '
-            f"template, either one replaces the pods; {DELETION_PRICE}",
+            f"template, either one replaces the pods. {DELETION_PRICE}",
         )
     if found := named(LabelHint.INEFFECTIVE):
         yield Finding.warning(
@@ -37,5 +37,5 @@ def label_hints(pods: Sequence[HintedPod]) -> Iterator[Finding]:
             "label-changed",
             f"the label {EXCLUSIVE_LABEL} has changed on running pods, which keep their CPUs: {len(found)}",
             "; ".join(found[:MOST_NAMED]),
-            f"undo the change, or make it in the pod template and recreate the pods; {DELETION_PRICE}",
+            f"undo the change, or make it in the pod template and recreate the pods. {DELETION_PRICE}",
         )
