@@ -86,3 +86,8 @@
   label: "false"
   containers: [{intel.com/vf: 1, cpu: 4, memory: 8Gi}]
   request: {intel.com/vf: 1}
+- id: labelled-with-only-a-sidecar-pinned
+  label: "true"
+  init: [{sidecar: true, cpu: 1, memory: 1Gi, hugepages-1Gi: 2Gi}]
+  containers: [{intel.com/vf: 1}]
+  request: {intel.com/vf: 1, cpu: 1, memory: 1024, hugepages-1Gi: 2048}
