@@ -44,14 +44,14 @@ class ClusterNodes:
         self._nodes = tuple(nodes)
 
     def create(self, pod: Pod, *, scheduler: str = "default-scheduler") -> None:
-        manifest = self._manifest(pod)
+        manifest = self.manifest(pod)
         manifest["spec"]["schedulerName"] = scheduler
         self.api.create(_PODS, manifest)
 
     def create_static(self, pod: Pod) -> None:
         """Create a static pod, without the API server. The kubelet appends the node's name to its name."""
         (node,) = self._nodes
-        manifest = self._manifest(pod)
+        manifest = self.manifest(pod)
         unfinished = node.manifests / f".{pod.name}"
         unfinished.write_text(json.dumps(manifest))
         unfinished.replace(node.manifests / f"{pod.name}.json")
@@ -65,7 +65,7 @@ class ClusterNodes:
         (node,) = self._nodes
         return f"{pod.name}-{node.name}"
 
-    def _manifest(self, pod: Pod) -> Json:
+    def manifest(self, pod: Pod) -> Json:
         manifest: Json = pod.manifest()
         spec = manifest["spec"]
         for container in [*spec["initContainers"], *spec["containers"]]:
@@ -121,7 +121,7 @@ class ClusterNodes:
 
     def deploy(self, name: str, limits: Mapping[str, str | int], *, replicas: int) -> None:
         """Make a Deployment, and wait until all its pods run."""
-        spec = self._manifest(Pod.of(name, limits))["spec"]
+        spec = self.manifest(Pod.of(name, limits))["spec"]
         labels = {"app": name}
         body: Json = {
             "apiVersion": "apps/v1",

@@ -116,9 +116,8 @@ def test_a_resize_takes_and_returns_an_exclusive_cpu(site: Site) -> None:
 @pytest.mark.parametrize(("label", "cpus"), [(None, "0-1"), ("true", "1")])
 def test_a_resize_pins_a_burstable_pod_only_by_its_label(site: Site, label: str | None, cpus: str) -> None:
     node, pod = site.node, Pod.of(unique("burstable"), {"cpu": "1", "memory": "64Mi"})
-    manifest = pod.manifest()
+    manifest = node.manifest(pod)
     manifest["metadata"]["labels"] = {"numaplace.io/exclusive-cpus": label} if label else {}
-    manifest["spec"]["nodeName"] = node.name
     manifest["spec"]["containers"][0]["resources"]["requests"] = {"cpu": "100m", "memory": "32Mi"}
     with node.kubelet_with(POD_CGROUPS):
         site.configure(
