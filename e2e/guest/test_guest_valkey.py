@@ -162,7 +162,8 @@ def test_without_numa_balancing_only_the_named_servers_need_a_restart(
 def test_with_numa_balancing_no_server_needs_a_restart(servers: Servers, report: Report) -> None:
     servers.reboot(balancing=1)
     homes = servers.pin()
-    for name in servers.check(homes, "balancing on", report):
+    # While pages move, the judges cannot agree, so they are compared only afterwards.
+    for name in PORTS:
 
         def has_moved(name: str = name) -> bool:
             assert servers.ask(name, READ_ALL) == ":1"
