@@ -7,12 +7,13 @@ import json
 import re
 import subprocess
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 import yaml
 from cli.cli_runner import Runner
 from cluster.api import ApiError, Json
 from cluster.builds import built
-from cluster.gated import NAMESPACE, PODS, GatedCluster
+from cluster.gated import NAMESPACE, PODS, GatedCluster, Worker, node_kubeconfig
 from cluster.helm import CHART
 from harness.hardware import NVIDIA
 from harness.pods import Pod, unique
@@ -22,9 +23,9 @@ SCHEMA_NOT_LOADED = 503
 """A mutating policy rejects requests with this status while the API server loads the schema of pods."""
 
 
-def rendered(goal: str, *arguments: str) -> list[Json]:
+def rendered(goal: str, *arguments: str, chart: Path = CHART) -> list[Json]:
     values = {"image": {"repository": "none"}, "goal": goal}
-    command = [str(built("helm")), "template", "numaplace", str(CHART), "--namespace", NAMESPACE]
+    command = [str(built("helm")), "template", "numaplace", str(chart), "--namespace", NAMESPACE]
     command += ["--kube-version", "1.37.0", "--values", "-", *arguments]
     done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -111,6 +112,32 @@ def printed_affinity(pod: Json, goal: str) -> Json | None:
     # The API server drops the empty term's list.
     stored = result.out.replace("matchExpressions: []", "{}")
     return yaml.safe_load(stored)["affinity"] if stored else None
+
+
+def labels_of(cluster: GatedCluster, worker: Worker) -> dict[str, str]:
+    return fit_labels(cluster.api.get(f"/api/v1/nodes/{worker.name}"))
+
+
+@contextlib.contextmanager
+def labelling(cluster: GatedCluster) -> Iterator[None]:
+    """Restart the daemons with the labels and their pods' tokens. Turning the labels off removes them."""
+    for worker in cluster.workers:
+        worker.daemon.terminate()
+        worker.daemon.env["KUBECONFIG"] = node_kubeconfig(cluster, worker.name)
+        config = yaml.safe_load(worker.daemon.config_file.read_text())
+        worker.daemon.configure(config | {"cluster": {"enabled": True, "fitLabels": True}})
+        worker.daemon.start()
+    try:
+        for worker in cluster.workers:
+            cluster.wait(lambda one=worker: labels_of(cluster, one), "the labels")
+        # A kubelet that reported its status during the restart has no devices until its next report.
+        cluster.wait_for_devices()
+        cluster.wait_for_gate()
+        yield
+    finally:
+        for worker in cluster.workers:
+            worker.reload(cluster={"enabled": True})
+    assert [labels_of(cluster, worker) for worker in cluster.workers] == [{}] * len(cluster.workers)
 
 
 def _terms(cluster: GatedCluster) -> int:
