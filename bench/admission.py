@@ -1,7 +1,5 @@
 """What the gate and the relay cost pods on a real control plane and kubelet, each beside a twin."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 The load arrives through the watches, and is then replaced by new objects in lists after 410 Gone.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time

@@ -1,7 +1,5 @@
 """Pods on a real kubelet with saturated cores, for several CPU requests, beside the node without a daemon."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator

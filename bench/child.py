@@ -4,8 +4,6 @@ Each prints one line of JSON when it is ready (the kubelet: one more when all re
 ends when its standard input does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

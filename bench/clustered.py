@@ -1,7 +1,5 @@
 """The idle daemon with an API server: memory while it watches the node's pods."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

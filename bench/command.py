@@ -1,7 +1,5 @@
 """The CPU time of a command as a process, beside that of ``numaplace version``, which only starts."""
 
-from __future__ import annotations
-
 import resource
 import subprocess
 import sys

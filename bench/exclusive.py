@@ -4,8 +4,6 @@ Each decision plans CPUs, memory and devices of a new pod, whose spec comes from
 two devices, and a fifth of the pods have two exclusive CPUs. The nodes are called in turn.
 """
 
-from __future__ import annotations
-
 import contextlib
 import random
 import time

@@ -1,7 +1,5 @@
 """The cost of the fit labels: a real scheduler's throughput, and the writes of Nodes, on 32 nodes."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The binding gate: one replica for 2,000 simulated nodes, and bursts of pods on a real kubelet."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The time until a kubelet before 1.37 allocates devices again, after a kill of the attached daemon."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator

@@ -6,8 +6,6 @@ from this process, with a client of the kubelet's dial options; daemon, referenc
 their own.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

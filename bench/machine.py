@@ -6,8 +6,6 @@ ordered as a kubelet orders them, by Go's maps: the pods at random, the device b
 container from a random start (Go walks a map of up to eight entries that way). One block per device.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Iterator, Sequence

@@ -8,8 +8,6 @@ Each side is timed on its second run in a row. The other side has just emptied t
 more than double the time of whichever strategy is measured first.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time

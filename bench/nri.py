@@ -5,8 +5,6 @@ runtimes are asked in turn, on a node that runs a hundred other containers. For 
 exclusive CPUs both plugins update all the others; for one with shared CPUs the Go plugin does nothing.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import random

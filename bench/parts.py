@@ -1,7 +1,5 @@
 """Processes and channels of a benchmark."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -4,8 +4,6 @@ Vendor, relay and bare hop are processes of their own; all calls are made from t
 call, with the kubelet's dial options.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import time

@@ -1,7 +1,5 @@
 """The idle daemon: memory, time to registrations, CPU; beside processes with only its libraries."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterator, Mapping

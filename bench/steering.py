@@ -9,8 +9,6 @@ The reference is a bare List of the same kubelet, plus an Allocate at a server t
 taken before each burst.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """The daemon, changed to log the CPU time of each long iteration of its event loop to ``$STALLS``."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

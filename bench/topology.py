@@ -1,7 +1,5 @@
 """``simulate --from-topology --compare`` for a machine with 8 GPUs and 32 NICs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The daemon, changed to wait for the reply of ListPods and drop it: the least that this call can cost."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Generator
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """The daemon, changed to start no watchdog and to send no heartbeats."""
 
-from __future__ import annotations
-
 import sys
 from unittest.mock import patch
 

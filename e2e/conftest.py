@@ -1,7 +1,5 @@
 """Fixtures of the end-to-end tests. Start them with e2e/run.sh, which builds what they need."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

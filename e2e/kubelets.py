@@ -1,7 +1,5 @@
 """Runs the suites that depend on the kubelet on each tested version, and prints a table (README.md)."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The attached relay on the real kubelet. A twin, where it applies, has no numaplace."""
 
-from __future__ import annotations
-
 import os
 import signal
 import statistics

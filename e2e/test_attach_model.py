@@ -3,8 +3,6 @@
 The sample includes the model's bad ends. ``make e2e`` runs a few; NUMAPLACE_E2E_ATTACH_SOAK=1 runs all.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

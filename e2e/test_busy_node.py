@@ -1,7 +1,5 @@
 """The daemon with the chart's CPU request and deadline, beside jobs that use all their cores."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The kubelet's own managers give the outcomes that are known of them, and run every generated scenario."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """TM policy none: what containers get, of cards that look like real ones, and from which NUMA node."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -4,8 +4,6 @@
 With ``NUMAPLACE_E2E_MANAGERS=1.38`` it is that kubelet, and scenarios have strategies and weights.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """``numaplace doctor`` beside a real kubelet: no problem on a healthy node, and what is broken."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

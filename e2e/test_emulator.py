@@ -6,8 +6,6 @@ kubelet's order is random. The Topology Manager's masks are read from the kubele
 to the emulator, which has no Topology Manager.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from pathlib import Path

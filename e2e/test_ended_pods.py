@@ -1,7 +1,5 @@
 """A pod that has ended does not count for the next pod, although kubelets before 1.34 still list it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The feature gates that ``doctor`` knows for a version are those that its kubelet reports."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from harness.backend import Tools

@@ -1,7 +1,5 @@
 """Devices beside the CPUs under Topology Manager policy none: the real CPU manager chooses as foretold."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

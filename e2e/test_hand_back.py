@@ -1,7 +1,5 @@
 """Attaching and handing back on a real kubelet before 1.37, or on the kubelet of NUMAPLACE_KUBELET."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """One daemon replaces another while pods arrive. NUMAPLACE_E2E_HANDOVERS is the number of handovers."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

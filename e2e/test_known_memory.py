@@ -4,8 +4,6 @@ Under policy ``none`` the request is known from the API server. Otherwise the ga
 that steering withholds leaves the NUMA nodes that have the memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager
 from functools import partial

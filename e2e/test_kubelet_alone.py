@@ -1,7 +1,5 @@
 """What the kubelet does without numaplace: the ground that the other tests stand on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -5,8 +5,6 @@ the number of seeds for the first (default 1), ``NUMAPLACE_E2E_RESTARTS`` for th
 ``NUMAPLACE_E2E_FIRST_SEED`` where to begin.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 It runs only with ``NUMAPLACE_E2E_MERGE_COST=1``, because it measures time. Each layout takes some seconds.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from dataclasses import dataclass, field, replace

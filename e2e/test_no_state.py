@@ -1,7 +1,5 @@
 """A daemon that cannot read PodResources never makes a pod fail."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A node's generated life beside a twin, with scripted plugins. ``life.story`` has the events."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What pods request, from the real kubelet's Pods API alone: static pods, no API server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

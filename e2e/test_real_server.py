@@ -1,7 +1,5 @@
 """The usual training job on the layout of a Dell PowerEdge XE9680: a port under each GPU's switch."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Vendors' device plugins, as personas in processes of their own, behind numaplace on the real kubelet."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

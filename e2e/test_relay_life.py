@@ -1,7 +1,5 @@
 """The relay's life cycle on the real kubelet, beside a twin whose plugin registers directly."""
 
-from __future__ import annotations
-
 import signal
 import time
 from dataclasses import replace

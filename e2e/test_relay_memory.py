@@ -1,7 +1,5 @@
 """A device plugin that sends lists without measure: numaplace's memory is bounded, others go on."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Kubelet and daemon come and go; pods keep what they have, and the strategy goes on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 

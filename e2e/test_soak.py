@@ -4,8 +4,6 @@ Its memory, descriptors and threads, and how long decisions take, are reported t
 what grows slowly. The first sixth does not count: caches fill then.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import statistics

@@ -7,8 +7,6 @@ devices, and with a daemon that takes turns. A pod that the daemon denies counts
 1,000 creates and deletes instead of 240; the run's end has the numbers.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import time

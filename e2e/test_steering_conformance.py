@@ -4,8 +4,6 @@
 Each case has three or four pods.
 """
 
-from __future__ import annotations
-
 import os
 from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context

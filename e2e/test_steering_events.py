@@ -4,8 +4,6 @@ A kubelet with ``single-numa-node`` on four NUMA nodes of 16 CPUs; all weight on
 is the one with the most free VFs, whatever its CPUs.
 """
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager

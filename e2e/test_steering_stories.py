@@ -5,8 +5,6 @@ the KEP's strategies (``enforcement: kubelet``), this kubelet does with steering
 topology that the simulator withholds.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Topology Manager policy none: devices follow the strategy, next to what the kubelet alone does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

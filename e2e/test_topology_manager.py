@@ -1,7 +1,5 @@
 """Under a Topology Manager policy the answer stays inside the mask that the kubelet chose."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

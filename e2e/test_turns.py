@@ -1,7 +1,5 @@
 """Turns without an API server: each static pod is announced by ``POST /turn``, as the gate would."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

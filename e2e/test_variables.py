@@ -3,8 +3,6 @@
 They are compared with PodResources and sysfs. The kubelet allocates a container's resources in random order.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A frozen daemon blocks the real kubelet's main loop, until the watchdog kills it."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import time

@@ -4,8 +4,6 @@ It knows keys, types, closed lists and the form of values. Rules over several se
 and files that have to exist stay with ``load_config``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@
 ``relay.vendors``. The rest is written by hand. ``--check`` changes nothing, and fails if they are outdated.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Simulates how strategies fragment a node: ``python -m study``. See docs/internals/results.md."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Simulates Jobs that fail and are retried: ``python -m study.broken``. See docs/internals/results.md."""
 
-from __future__ import annotations
-
 import random
 import sys
 from collections import Counter

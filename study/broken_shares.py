@@ -1,7 +1,5 @@
 """Fails pods on time slices and VFs: ``python -m study.broken_shares``. See docs/internals/results.md."""
 
-from __future__ import annotations
-
 import random
 import sys
 from collections import Counter

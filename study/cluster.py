@@ -3,8 +3,6 @@
 Times are in hours. A generated trace's mean job duration is taken as an hour.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections import Counter

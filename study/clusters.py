@@ -1,7 +1,5 @@
 """Simulates the fit labels in clusters: ``python -m study.clusters``. See docs/internals/results.md."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor

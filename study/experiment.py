@@ -1,7 +1,5 @@
 """Runs the study: every arm of every world on the same traces, spread over processes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The outcomes of a job that the study counts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

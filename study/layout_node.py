@@ -1,7 +1,5 @@
 """A simulated node with NVIDIA's plugin, whose GPUs may be bridged, or unevenly spread over NUMA nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from itertools import combinations

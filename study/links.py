@@ -1,7 +1,5 @@
 """Simulates GPUs that are linked in pairs: ``python -m study.links``. See docs/internals/results.md."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor

@@ -1,7 +1,5 @@
 """The measures of a played trace, all in percent: one row each, from which tables and JSON take theirs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

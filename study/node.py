@@ -1,7 +1,5 @@
 """What is free on each NUMA node: the study's own accounts, from the simulator's allocations."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 

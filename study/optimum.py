@@ -6,8 +6,6 @@ that some domain has room for and only chooses the domain. The second bounds eve
 ``single-numa-node``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import product
 

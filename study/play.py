@@ -1,7 +1,5 @@
 """Plays one trace under one arm, and notes what became of each job."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 

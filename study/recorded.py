@@ -1,7 +1,5 @@
 """Draws a steady load from a recorded trace, and keeps its bursts. See docs/internals/study.md."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Iterator, Sequence

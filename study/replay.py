@@ -1,7 +1,5 @@
 """``python -m study --trace FILE``: splits and waits of a recorded trace's jobs on a simulated cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The study as tables for people, as Markdown for the documentation, and as JSON for programs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from typing import Any

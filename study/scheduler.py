@@ -1,7 +1,5 @@
 """Models the scheduler's NodeResourcesFit, NodeAffinity and default spreading, with the product's terms."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Collection, Mapping, Sequence

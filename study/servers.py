@@ -1,7 +1,5 @@
 """Simulates GPUs with NICs on real servers: ``python -m study.servers``. See docs/internals/results.md."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """A simulated cluster with Jobs and services: the spreading of replicas, and the plans of ``fit``."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Reads the services of Alibaba's cluster-trace-gpu-v2025, and draws a load from them. Times are in hours."""
 
-from __future__ import annotations
-
 import csv
 import random
 import zlib

@@ -1,7 +1,5 @@
 """Replays recorded services beside Jobs: ``python -m study.services``. See docs/internals/results.md."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

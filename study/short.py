@@ -1,7 +1,5 @@
 """Short traces: what the arms reach of the offline optimum."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Means over seeds with 95 % confidence intervals (Student's t)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from math import sqrt

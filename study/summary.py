@@ -1,7 +1,5 @@
 """Results over seeds: means, intervals, and differences from the first arm of the same table."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Reads a recorded trace of GPU jobs from CSV. docs/internals/study.md has the format."""
 
-from __future__ import annotations
-
 import csv
 import gzip
 import io

@@ -1,7 +1,5 @@
 """Generated traces: jobs that arrive at random and leave some time later, the same for every arm."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """What is simulated: a node, its jobs, and how full they make it. One row per world."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The pods of ``cases/affinity.yaml``, and generated ones."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Hypothesis's ``text()``, without the two seconds in which it tries to encode each code point."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A fixed environment, virtual time, repeatable property tests, short paths, and less overhead per test."""
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import os

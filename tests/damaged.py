@@ -1,7 +1,5 @@
 """Generates malformed messages by changing, removing or inserting bytes."""
 
-from __future__ import annotations
-
 import random
 
 

@@ -3,8 +3,6 @@
 ``make test T=PATH`` also tries all. A larger number tries more, for fuzzing: NUMAPLACE_TEST_SEEDS=20.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The right variables on a server with one port below each GPU's switch, read from its files alone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from pathlib import Path
 

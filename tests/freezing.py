@@ -1,7 +1,5 @@
 """``python freezing.py FAULT LIMIT_SECONDS run ...``: the daemon, with a fault on SIGUSR1."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import os

@@ -3,8 +3,6 @@
 A node has four PCIe switches, each with a GPU and a NIC. Switches 0 and 1 are on NUMA node 0.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import servers

@@ -1,7 +1,5 @@
 """A fake host that is built once. Tests reuse its files: writing and removing them takes 13 ms each time."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import pickle

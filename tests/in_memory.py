@@ -1,7 +1,5 @@
 """Temporary directories with short paths for fake hosts and sockets, in memory if /dev/shm has space."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Gives the tests and their child processes the same environment, whoever runs them."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Reads the amounts of devices back from the keys of the fit labels."""
 
-from __future__ import annotations
-
 import re
 
 

@@ -1,7 +1,5 @@
 """A simulated node with NVIDIA's plugin, whose GPUs are named by letters."""
 
-from __future__ import annotations
-
 from itertools import count
 
 from numaplace.core.model.names import Strategy

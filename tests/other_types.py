@@ -1,7 +1,5 @@
 """Variants of a YAML document in which one value has another type, as after a typo or a wrong indentation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 from typing import Any, NamedTuple

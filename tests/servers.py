@@ -5,8 +5,6 @@ and ``S`` are NICs of two networks, a lower-case letter is a second port of the 
 parentheses are a PCIe switch.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Simulates CPU starvation of the event loop, as a daemon with a low CPU weight suffers beside busy jobs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

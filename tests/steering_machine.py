@@ -5,8 +5,6 @@ Tests fill a machine pod by pod, and read its state as PodResources would report
 A pod's placement is measured by the real NUMA nodes of its resources, independently of the predictor.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Tests share the files of a fake host, so no change may reach the next test."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

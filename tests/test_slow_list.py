@@ -1,7 +1,5 @@
 """The list of tests that a plain ``make test`` leaves out."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]

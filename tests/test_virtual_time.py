@@ -1,7 +1,5 @@
 """The tests' timeouts count work and idle waits, but not the time in which the process does not run."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from itertools import repeat

@@ -1,7 +1,5 @@
 """Wait for a condition instead of a fixed time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Read and write the tests' own YAML with libyaml, which is ten times as fast."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import yaml

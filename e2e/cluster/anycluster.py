@@ -1,7 +1,5 @@
 """The tests' view of a cluster, local or made by kind: an API server, and nodes with kubelets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field

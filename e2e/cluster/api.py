@@ -1,7 +1,5 @@
 """A minimal Kubernetes API client for the tests. It shares no code with the product's client."""
 
-from __future__ import annotations
-
 import functools
 import json
 import urllib.error

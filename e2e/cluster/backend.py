@@ -1,7 +1,5 @@
 """Runs pods and Deployments on nodes of the real cluster. For pods, it implements ``harness.backend``."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

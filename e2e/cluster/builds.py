@@ -1,7 +1,5 @@
 """The programs, images and directories that run.sh has prepared."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

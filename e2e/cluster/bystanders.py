@@ -1,7 +1,5 @@
 """Pods that share a node with the stories' pods, but whose owners do not want them steered."""
 
-from __future__ import annotations
-
 from cluster.api import Json
 from cluster.gated import GatedCluster, Worker
 from harness.pods import Container, Pod, unique

@@ -1,7 +1,5 @@
 """Fixtures of the cluster tests. Start them with e2e/cluster/run.sh, which builds what they need."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """A CPU limit for a running process of the cluster, like a container's ``limits.cpu``."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """CRI-O with runc in the namespaces of a node. Its pods run on the host's network."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A mock DRA driver: it registers with the kubelet and prepares every claim without doing anything."""
 
-from __future__ import annotations
-
 import threading
 from concurrent import futures
 from pathlib import Path

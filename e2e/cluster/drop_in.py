@@ -1,7 +1,5 @@
 """Applies the output of ``kubelet-config`` as docs/kubelet.md says for kubeadm."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

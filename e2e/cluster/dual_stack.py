@@ -1,7 +1,5 @@
 """Adds IPv6 to a node before its kubelet starts, in the cluster's own network namespaces."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

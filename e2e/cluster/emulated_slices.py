@@ -1,7 +1,5 @@
 """The DRA devices of emulated nodes: 8 GPUs, each on a switch with the NIC of the same number."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Collection, Iterator

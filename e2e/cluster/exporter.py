@@ -1,7 +1,5 @@
 """A typical exporter, which periodically writes NodeResourceTopology objects from PodResources."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """The chart's objects for the fit labels, added to the cluster of the gate's tests."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -3,8 +3,6 @@
 A replica is a process with the Deployment's arguments and service account.
 """
 
-from __future__ import annotations
-
 import contextlib
 
 from cluster.builds import built

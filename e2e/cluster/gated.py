@@ -4,8 +4,6 @@ The gate's replicas and the daemons are processes with the chart's service accou
 stand in for them at the API server, since they find and authenticate each other by their pods.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

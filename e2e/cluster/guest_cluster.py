@@ -4,8 +4,6 @@ The control plane and a second node, for the gate's pods, run outside the emulat
 guest to the bridge of machine.sh.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Workloads on the guest of guest_cluster.py, and the judges of their NUMA nodes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """The real helm, on the chart of this repository."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Mapping

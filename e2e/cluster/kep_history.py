@@ -1,7 +1,5 @@
 """Pods on one node of the gate's cluster, and the same pods on a simulated kubelet with KEP-6007."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping

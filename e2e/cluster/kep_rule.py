@@ -3,8 +3,6 @@
 It uses none of numaplace's code. All pods are Guaranteed, and their memory is in ``Mi``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Reads a kubeconfig file: the server, its CA, and the user's token or client certificate."""
 
-from __future__ import annotations
-
 import base64
 import ssl
 import tempfile

@@ -4,8 +4,6 @@ The simulated CPUs never reach the kernel. A wrapper of runc (noting_runc.sh) re
 container runtime requests in simulated cgroups.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -4,8 +4,6 @@ The daemon has no ``kubelet.configFile``, so it reads configz. The kubelet has n
 its request is signed. The daemon alone reaches the API server at ``ADDRESS``.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import shutil

@@ -4,8 +4,6 @@ The arguments are a directory, the number of NUMA nodes, and the number of CPUs 
 ``dev`` must be a file system that allows device nodes.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

@@ -1,7 +1,5 @@
 """The cluster that run.sh starts: control plane, runtimes and kubelets as processes of this machine."""
 
-from __future__ import annotations
-
 import contextlib
 import urllib.request
 from collections.abc import Iterator, Mapping, Sequence

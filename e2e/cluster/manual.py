@@ -1,7 +1,5 @@
 """Runs the commands of the documents on a fresh cluster."""
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Mapping

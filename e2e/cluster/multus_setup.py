@@ -1,7 +1,5 @@
 """Multus as a node's CNI plugin, without its DaemonSet: its files on the node, and its API objects."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

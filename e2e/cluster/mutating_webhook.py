@@ -1,7 +1,5 @@
 """Another project's mutating webhook. Like Volcano's, it depends on whether a pod has an affinity."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

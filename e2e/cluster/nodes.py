@@ -1,7 +1,5 @@
 """Simulated nodes, each in namespaces of its own (node.sh), with its container runtime and kubelet."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass

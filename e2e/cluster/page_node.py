@@ -1,7 +1,5 @@
 """The node ``worker-1`` of docs/databases.md and docs/steering.md, with its six running replicas."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Pods that keep arriving on a node while a test changes the installation."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

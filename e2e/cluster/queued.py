@@ -1,7 +1,5 @@
 """Pods with GPUs on emulated nodes, for the suites about waiting for alignment."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Iterator, Sequence
 

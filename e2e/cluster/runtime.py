@@ -1,7 +1,5 @@
 """containerd with runc in the namespaces of a node, and a bridge for its pods."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Deployments and StatefulSets on emulated nodes. Their pods become ready, and end when they are deleted."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from collections import Counter

@@ -1,7 +1,5 @@
 """Commands as an administrator types them: a shell with kubectl, helm and the kubectl plugin on its PATH."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Mapping

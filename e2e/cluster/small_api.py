@@ -3,8 +3,6 @@
 Unlike the real server, it needs no kubelet to serve ``exec`` and ``logs``, and it records each request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

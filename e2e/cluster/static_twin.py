@@ -4,8 +4,6 @@ Both nodes are observed alike, by the cpusets that containerd passes to runc (la
 until the test signals it: SIGTERM completes it, SIGKILL fails it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import signal

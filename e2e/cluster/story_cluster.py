@@ -1,7 +1,5 @@
 """The gate's cluster as docs/steering.md sets it up, with kubelets 1.37 and 1.34 of six NUMA nodes each."""
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 from collections.abc import Iterator

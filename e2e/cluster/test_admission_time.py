@@ -4,8 +4,6 @@ Each has its own node, and the nodes take turns. ``python -m bench`` applies the
 daemon, so the gate allows its bindings at once: that is the cost of any webhook.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What the daemon has of the API server: the requests of pods while it is there, nothing while it is not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """One value beside plugins that were never touched, and the ways out of both kinds of relay."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Attached devices under an aligning policy: the marker steers their pods, and no pod needs the daemon."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

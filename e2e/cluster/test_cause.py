@@ -4,8 +4,6 @@ The daemons only observe, and the devices are another plugin's. ``NUMAPLACE_E2E_
 run; from 20 on, all four combinations of strict policy and scope get a node.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

@@ -5,8 +5,6 @@ has no numaplace, and it gets the same pods (twins.py). ``NUMAPLACE_E2E_CHAOS`` 
 ``NUMAPLACE_E2E_CHAOS_SEED`` another order of them.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -1,7 +1,5 @@
 """``kubectl numaplace cleanup`` on the rendered chart, with the real kubectl and API server."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

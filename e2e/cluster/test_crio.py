@@ -3,8 +3,6 @@
 The node has 16 simulated CPUs (large_node.py). Its pods are static ones.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator, Mapping

@@ -3,8 +3,6 @@
 The test does only what the page's sentences say: it edits ``values.yaml``, and repeats one ``doctor``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 The control plane limits the critical priority classes as GKE does, and its Nodes have no kubelets.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -4,8 +4,6 @@ Which, and in which order: ``tests/cases/docs/commands.yaml``. Names that a read
 those of this cluster, and the pod that the documents call ``train`` is there.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ The DRA drivers are mocks. The stub runtime passes each new container to the fak
 CPUs 0-15 and ``gpu-0`` to ``gpu-3``. NUMA node 1's GPUs are listed first, because ties go to NUMA node 0.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

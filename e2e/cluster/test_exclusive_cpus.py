@@ -1,7 +1,5 @@
 """A kubelet that hands out exclusive CPUs: the devices of a container are beside them, its CPUs are known."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The harness can start a pod on this machine. If this fails, the cause is not in numaplace."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

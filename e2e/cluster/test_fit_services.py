@@ -4,8 +4,6 @@ Nine nodes in three zones have 4 + 4 GPUs and real daemons. A fourth zone has on
 There are two GPU models, and the generated clusters have a tainted pool with a node of each.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import random

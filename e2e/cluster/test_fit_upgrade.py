@@ -1,7 +1,5 @@
 """Pods are placed with every mix of the last release's and this checkout's policies and daemons."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

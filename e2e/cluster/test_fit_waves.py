@@ -3,8 +3,6 @@
 Each wave replaces a quarter of the pods, up to 90 % load. ``python -m bench`` reads the lines with "fit:".
 """
 
-from __future__ import annotations
-
 import os
 import random
 import time

@@ -5,8 +5,6 @@ of them without a daemon, and a node with time slices. Each wave replaces a thir
 Deployments, notebooks with a time slice, and pods with 8 GPUs, which last until the wave's end.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections import Counter

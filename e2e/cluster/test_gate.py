@@ -1,7 +1,5 @@
 """The binding gate with the default scheduler and real kubelets. README.md lists the variables for sizes."""
 
-from __future__ import annotations
-
 import random
 import signal
 import time

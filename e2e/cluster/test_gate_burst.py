@@ -3,8 +3,6 @@
 ``-k few_shapes``, ``-k different_shapes`` and ``-k large_node`` select one kind of burst.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from statistics import median

@@ -1,7 +1,5 @@
 """Churn and init containers, with the gate and without a webhook: no pod fails only with the gate."""
 
-from __future__ import annotations
-
 import random
 import threading
 import time

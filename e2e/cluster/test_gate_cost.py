@@ -3,8 +3,6 @@
 ``python -m bench`` applies the limits of the costs.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import signal

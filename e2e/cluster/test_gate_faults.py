@@ -1,7 +1,5 @@
 """The binding gate when packets are dropped, and when gate, daemon or kubelet fail while pods keep coming."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import random

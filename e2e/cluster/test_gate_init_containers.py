@@ -1,7 +1,5 @@
 """Deployments whose init containers tie their pods to a full NUMA node, under the scope ``container``."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections import Counter

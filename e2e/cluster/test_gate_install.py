@@ -1,7 +1,5 @@
 """The binding gate as the chart installs it, with the goal spread."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

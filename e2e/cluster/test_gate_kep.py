@@ -1,7 +1,5 @@
 """Pods that are wider than a NUMA node, behind the gate and under KEP-6007."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The gate's mutating webhook as Helm installs it at API servers without MutatingAdmissionPolicy."""
 
-from __future__ import annotations
-
 import base64
 import json
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ No placement can strand a resource in these bursts, so the strategy has no cost,
 gate's. The scheduler finds all pods pending, in the order of its own queue, so its choices are fixed.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Waiting for alignment, with the real scheduler and two replicas. The twin's pods lack only the label."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """How much pods that wait for alignment delay another pod. ``python -m bench`` applies the limits."""
 
-from __future__ import annotations
-
 import random
 import re
 import time

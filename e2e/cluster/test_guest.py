@@ -4,8 +4,6 @@ The tests are the steps of one installation's life, so they run in this order, a
 e2e/guest/README.md lists the differences from a user's node.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

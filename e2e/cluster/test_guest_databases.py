@@ -5,8 +5,6 @@ pinned. e2e/guest/README.md lists the differences from a user's node. test_datab
 ``doctor`` and the removal.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

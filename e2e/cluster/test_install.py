@@ -1,7 +1,5 @@
 """The chart, installed with helm on every node."""
 
-from __future__ import annotations
-
 import json
 
 from cluster.testsite import Site

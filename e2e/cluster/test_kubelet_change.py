@@ -1,7 +1,5 @@
 """The kubelet is rolled back and upgraded in place, under a daemon that takes its version from the Node."""
 
-from __future__ import annotations
-
 from itertools import cycle, islice
 from pathlib import Path
 

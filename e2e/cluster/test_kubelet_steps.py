@@ -1,7 +1,5 @@
 """The steps of docs/kubelet.md on real kubelets, from the defaults to the static managers and back."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

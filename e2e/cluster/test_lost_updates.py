@@ -4,8 +4,6 @@
 ordinary pods. ``NUMAPLACE_CLUSTER_RUNTIME_SEED`` selects other pods.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import random

@@ -3,8 +3,6 @@
 Each NUMA node has one CPU, so none can be exclusive: e2e/guest shows that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -4,8 +4,6 @@ Each node has four NUMA nodes of 32 simulated CPUs, and attached plugins. The CP
 are those that containerd passes to runc (large_node.py).
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """What can be checked of kind where there is no docker, and of the scripts without running them."""
 
-from __future__ import annotations
-
 import base64
 import os
 import shutil

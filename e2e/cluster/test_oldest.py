@@ -1,7 +1,5 @@
 """The chart at the oldest API servers, whose CEL has the fewest functions, and at an emulated version."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """What an operator sees of one node: strategies, containers, Events, a daemon that is replaced."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """docs/operators.md: from the vendors' plugins to numaplace's own devices, and back."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """The examples of docs/install.md for installations without a Helm release."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

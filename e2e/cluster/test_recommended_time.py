@@ -4,8 +4,6 @@ The chart has the values of docs/examples/values.yaml, and the kubelets the poli
 GPU and a VF meets the affinity's policy, the fit labels, the gate, and a daemon in front of both plugins.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time

@@ -1,7 +1,5 @@
 """docs/examples/redirect-vendor-plugins.yaml: plugin pods on a labelled node get numaplace's directories."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

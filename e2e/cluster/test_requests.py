@@ -3,8 +3,6 @@
 The kubelet asks for one resource after the other, in random order, and a burst's pods are seen half-way.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """Pending pods arrive in one burst after a boot or an upgrade, while the daemon's network comes up late."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import time

@@ -4,8 +4,6 @@ A kubelet cannot resize without those cgroups. It writes all its CPUs to their p
 simulated CPUs: each of its two NUMA nodes has one CPU of this machine, and the kernel applies the cpusets.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Retries beside a GPU that is broken, although its plugin reports it as healthy."""
 
-from __future__ import annotations
-
 import pytest
 from cluster.anycluster import IMAGE
 from cluster.api import Json

@@ -6,8 +6,6 @@ cgroups (noting_runc.sh). ``NUMAPLACE_CLUSTER_RUNTIME_STEPS`` is the number of s
 order.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import operator

@@ -5,8 +5,6 @@ those of cgroup v2, also on a machine with v1. There, ``NUMAPLACE_E2E_WEIGHTS=v1
 which the tests give figures until they fail. Other programs on the machine reduce the daemon's share further.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import statistics

@@ -4,8 +4,6 @@ The same burst of pods three times: with Kubernetes' own scheduler, with NodeRes
 numaplace, and with NodeResourceTopologyMatch and an exporter that writes once a minute.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -4,8 +4,6 @@ The commands, their order and their output come from the page, or from ``kubelet
 what their sentences say: it edits ``values.yaml`` and the kubelet's configuration, and waits where told to.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 No manifest has the marker: the namespace's label adds it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -3,8 +3,6 @@
 ``NUMAPLACE_E2E_TWIN`` is the number of generated steps, ``NUMAPLACE_E2E_TWIN_SEED`` selects others.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import operator
 import os

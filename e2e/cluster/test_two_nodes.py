@@ -1,7 +1,5 @@
 """Two unlike nodes: a configuration for one of them by its label, pods on both, and one that is drained."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """What is left after `helm uninstall`: nothing, and running pods keep what they have."""
 
-from __future__ import annotations
-
 from cluster.testsite import DAEMON_PODS, NAMESPACE, Site
 from harness.hardware import VF
 from harness.waiters import until

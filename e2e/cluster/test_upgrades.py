@@ -3,8 +3,6 @@
 The first tests add the relay and NodeResourceTopology, under a stream of pods. The others add nothing.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """The kubectl plugin with the real kubectl on a terminal: Ctrl-C, kuberc, and logins that prompt."""
 
-from __future__ import annotations
-
 import re
 import signal
 

@@ -1,7 +1,5 @@
 """A cluster with the chart installed, which the tests call a *site*, and queries about its daemons."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

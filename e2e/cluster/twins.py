@@ -4,8 +4,6 @@ Both have a real kubelet and containerd, 16 simulated CPUs (large_node.py), and 
 (tests/personas). numaplace relays five of these plugins, serves the VFs itself, and assigns exclusive CPUs.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A user's home directory and terminal, with the real kubectl and the kubectl plugin."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

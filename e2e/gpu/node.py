@@ -1,7 +1,5 @@
 """The machine itself as a node: a standalone kubelet and containerd, inside the namespaces of machine.sh."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import json

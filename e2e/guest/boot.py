@@ -1,7 +1,5 @@
 """Boots a QEMU guest, with timeouts and retries, and afterwards stops it and removes its files."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

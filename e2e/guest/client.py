@@ -1,7 +1,5 @@
 """The agent in the guest, and QEMU's monitor, as the tests use them."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

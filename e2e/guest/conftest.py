@@ -1,7 +1,5 @@
 """Fixtures of the guest tests. Start them with e2e/guest/run.sh, which builds what they need."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """``numaplace run`` as a process in the guest."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Mapping

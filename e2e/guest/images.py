@@ -7,8 +7,6 @@ become the guest's root file system. Each ``NAME=FILE`` is a program for the pay
 of ``name=path``. Each file is cached in ``CACHE`` under a hash of its inputs, and rebuilt when they change.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Keeps a guest's console and the logs inside it when a test fails."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 from collections.abc import Iterator

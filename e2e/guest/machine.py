@@ -1,7 +1,5 @@
 """The machine that QEMU emulates, as a value: NUMA nodes, and the PCI cards on each one's own root bus."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

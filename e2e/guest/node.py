@@ -1,7 +1,5 @@
 """containerd and a kubelet in the guest: a ``Backend`` (harness.backend) for static pods."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

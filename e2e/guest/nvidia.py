@@ -4,8 +4,6 @@ The kernel checks a cgroup's device filter before it looks for a driver. So the 
 whether a container may use a GPU, although the guest has no driver.
 """
 
-from __future__ import annotations
-
 import io
 import tarfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Steps that the tests of NRI share."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from guest.site import LIMIT_SECONDS, POD_SECONDS, Site

@@ -1,7 +1,5 @@
 """Options for a kubelet that aligns pods, the pods' turns, and checks of their alignment."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """The *site* that the guest tests share: a guest of two NUMA nodes, its runtime, kubelet and daemon."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Real VFs on real NUMA nodes, under a kubelet: which are found, and what becomes of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

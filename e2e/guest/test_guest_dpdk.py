@@ -1,7 +1,5 @@
 """Story 1 of docs/steering.md with real DPDK. The judges are testpmd and the kernel, not numaplace."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from pathlib import Path

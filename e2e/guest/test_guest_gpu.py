@@ -6,8 +6,6 @@ display adapters, which are on a NUMA node and have DRM nodes that open, vendor 
 else is the kernel's own word.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The daemon as the chart's pod: a container of the image, with no more rights than the chart gives it."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """CPUs and memory set by the container runtime, by what the kernel says of processes; no kubelet manager."""
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Pods on real NUMA nodes: where their VFs, their CPUs and their memory come from."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 The pods have no marker, so no daemon is needed.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 ``NUMAPLACE_GUEST_REFRESH=1`` writes what is seen into the page, in place of what it has.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 The GPUs are display adapters whose vendor and driver are made up, as in ``test_guest_gpu.py``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

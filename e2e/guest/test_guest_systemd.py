@@ -4,8 +4,6 @@ systemd owns the containers' cgroups, and writes its units' properties to them a
 that had only reached the kernel would then be lost. So would a device rule, and each update does the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path

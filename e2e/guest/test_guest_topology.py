@@ -1,7 +1,5 @@
 """NUMA nodes of all kinds: with CPUs, with memory alone, and one that is not there, comes and goes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 

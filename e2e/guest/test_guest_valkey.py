@@ -3,8 +3,6 @@
 The judge is each process's own ``numa_maps``. On which CPUs the servers start is left to the kernel.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping

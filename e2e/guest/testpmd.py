@@ -1,7 +1,5 @@
 """The pod of docs/examples/dpdk.yaml in the guest's sizes, and what its testpmd prints."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from pathlib import Path

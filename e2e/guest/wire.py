@@ -1,7 +1,5 @@
 """The far end of a port's cable, for a machine that is ``wired``."""
 
-from __future__ import annotations
-
 import socket
 from typing import BinaryIO
 

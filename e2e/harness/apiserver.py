@@ -1,7 +1,5 @@
 """The fake API server for the simulated node's daemon, into which tests copy the kubelet's pods."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Defines ``Backend``, through which tests run pods on a node, and implements it for the simulated node."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Collection, Iterator, Mapping

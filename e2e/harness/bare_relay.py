@@ -4,8 +4,6 @@ It attaches to device plugins as numaplace does, so the kubelet makes the same c
 and reads no state. Its cost is therefore the least that a daemon on Python's gRPC library can have.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from pathlib import Path

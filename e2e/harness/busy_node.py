@@ -5,8 +5,6 @@ attaches to them, as with ``goal: spread``. The plugins share the kubelet's cgro
 except within ``real_plugin_weights``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sys
 import time

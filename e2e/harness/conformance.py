@@ -1,7 +1,5 @@
 """Runs scenarios through the kubelet's real managers, which e2e/conformance builds into a program."""
 
-from __future__ import annotations
-
 import copy
 import json
 import os

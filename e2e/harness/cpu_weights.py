@@ -10,8 +10,6 @@
 Other programs on the machine compete with the whole node, so they do not change the proportions within it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Collection, Iterator

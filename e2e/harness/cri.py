@@ -5,8 +5,6 @@ restart as a real runtime does. Calls that it does not implement fail with UNIMP
 an older runtime.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 import uuid

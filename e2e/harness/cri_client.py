@@ -1,7 +1,5 @@
 """Creates pods and containers in a real container runtime as a kubelet would, but without one."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The stub container runtime's images (CRI v1, ImageService)."""
 
-from __future__ import annotations
-
 import cri_pb2 as pb
 import cri_pb2_grpc as rpc
 

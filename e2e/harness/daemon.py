@@ -1,7 +1,5 @@
 """``numaplace run`` as a process, against a kubelet's sockets."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -1,7 +1,5 @@
 """Runs scenarios through the kubelet's real managers and through numaplace's ports, and compares them."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

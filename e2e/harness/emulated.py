@@ -1,7 +1,5 @@
 """The package's kubelet emulator, driven from synchronous tests by an event loop in a thread."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading

@@ -1,7 +1,5 @@
 """A simulated node with NICs and GPUs, on which tests can run numaplace's daemon."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Runs pods on any ``Backend``, waits for them, and reads their placement."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

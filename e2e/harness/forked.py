@@ -1,7 +1,5 @@
 """A daemon that starts quickly. Imports take most of a start, so a server does them once and forks."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import signal

@@ -4,8 +4,6 @@ The same seed gives the same scenario on every machine. Sizes are bounded so tha
 walks the product of all hints, stays under about 100,000 combinations for each container.
 """
 
-from __future__ import annotations
-
 import random
 import struct
 from typing import Any

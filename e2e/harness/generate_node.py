@@ -1,7 +1,5 @@
 """Machines for ``generate.py``: NUMA nodes, cores, sockets, memory, distances, devices."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Pods for ``generate.py``: all QoS classes, init containers, sidecars, hugepages, devices."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Generates steering cases from a seed: a partly filled node, the pods that may arrive, and settings."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

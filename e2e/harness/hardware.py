@@ -4,8 +4,6 @@ Each NUMA node has a dual-port NIC, whose VFs' PCI addresses interleave (an Inte
 GPUs of two vendors. The second port's VFs are bound to vfio-pci.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field

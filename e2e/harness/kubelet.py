@@ -7,8 +7,6 @@ any file that its configuration and runtime suggest is its own. Its sockets are 
 scratch directory. The namespace and all its mounts disappear when the kubelet exits.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import socket

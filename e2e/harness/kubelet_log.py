@@ -3,8 +3,6 @@
 The kubelet must log at verbosity 4.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Measures how soon a restarted kubelet has its devices again, with and without numaplace."""
 
-from __future__ import annotations
-
 import contextlib
 import statistics
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Creates many pods in a fixed order, waits until each runs or is rejected, and reads their placement."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

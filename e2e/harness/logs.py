@@ -1,7 +1,5 @@
 """Keeps the logs of the processes that ran during a failed test."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import shutil

@@ -9,8 +9,6 @@ As in a burst, the first pod then stays, and the second is planned again on the 
 predicts.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

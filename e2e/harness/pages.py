@@ -1,7 +1,5 @@
 """Reads a daemon's HTTP endpoints and parses its metrics."""
 
-from __future__ import annotations
-
 import re
 import urllib.error
 import urllib.request

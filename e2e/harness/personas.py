@@ -1,7 +1,5 @@
 """The six fake vendor plugins of tests/personas as processes, behind numaplace's relay."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -3,8 +3,6 @@
 It registers once, responds immediately, and knows nothing of strategies.
 """
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Callable, Mapping

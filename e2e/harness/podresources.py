@@ -1,7 +1,5 @@
 """Reads a kubelet's PodResources responses without any of numaplace's own conversions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path

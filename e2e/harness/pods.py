@@ -1,7 +1,5 @@
 """Pods as values, and as JSON files in a kubelet's static pod directory."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

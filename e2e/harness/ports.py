@@ -1,7 +1,5 @@
 """TCP ports for servers that are started, and started again, by the tests."""
 
-from __future__ import annotations
-
 import secrets
 import socket
 from itertools import cycle, islice

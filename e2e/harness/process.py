@@ -1,7 +1,5 @@
 """A child process with a log, that cannot outlive the tests."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

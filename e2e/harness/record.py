@@ -5,8 +5,6 @@
 Rewrites tests/cases/scenarios/recorded.json. Only scenarios whose outcome is determined are kept.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

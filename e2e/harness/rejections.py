@@ -1,7 +1,5 @@
 """Reads why a pod was rejected, and searches docs/troubleshooting.md for it, as the pod's owner would."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Lines that the test run prints at its end: where pods landed, side by side."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 

@@ -1,7 +1,5 @@
 """The scenarios of cases/calls.yaml: devices and pods that can be run on any kubelet."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs scenario files (tests/cases/scenarios) on a real kubelet, with their hardware, settings and pods."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial

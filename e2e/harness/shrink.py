@@ -1,7 +1,5 @@
 """Making a failing scenario smaller while it still fails (delta debugging)."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterator
 from typing import Any

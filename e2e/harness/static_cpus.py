@@ -1,7 +1,5 @@
 """A node whose kubelet pins CPUs and aligns nothing, and pods with a VF and exclusive CPUs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from functools import partial

@@ -1,7 +1,5 @@
 """Reads a daemon's metrics, and waits until it has seen the node's pods."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from harness.daemon import Daemon

@@ -3,8 +3,6 @@
 It appends each phase's name to ``DIRECTORY/phases``, and waits while the file ``DIRECTORY/NAME`` exists.
 """
 
-from __future__ import annotations
-
 import asyncio
 import runpy
 import sys

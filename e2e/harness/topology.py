@@ -4,8 +4,6 @@ The kubelet's machine information (cadvisor) comes from ``/sys/devices/system/{n
 ``/sys/kernel/mm/hugepages``, ``/proc/meminfo`` and ``/proc/cpuinfo``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Stands in for the binding gate and the scheduler: announces pods with ``POST /turn``, and binds them."""
 
-from __future__ import annotations
-
 import contextlib
 import tempfile
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """A Dell XE9680 with a real kubelet, on which programs start and exit. It knows nothing of the daemon."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections import Counter

@@ -3,8 +3,6 @@
 A plugin is started with its *resources*: each name with its ids, and each id with its card or port.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -7,8 +7,6 @@ The file maps each resource to its ids and their NUMA nodes. SIGHUP restarts the
 SIGUSR1, the device whose id is in the file with the suffix ``.failed`` is unhealthy.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -1,7 +1,5 @@
 """A machine with numaplace and its twin without, and the judgement of both after an event."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from datetime import UTC, datetime

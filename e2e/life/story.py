@@ -7,8 +7,6 @@ Of the exceptions in docs/relay.md, two occur: a last exit may add a stream, and
 missed until the daemon's container is back.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -3,8 +3,6 @@
 Nodes are objects without a kubelet: DaemonSets get their pods, which never run.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

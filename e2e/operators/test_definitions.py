@@ -1,7 +1,5 @@
 """The API server takes the documents' examples of types that others define."""
 
-from __future__ import annotations
-
 import pytest
 from cluster.shell import REPOSITORY
 from harness.waiters import until

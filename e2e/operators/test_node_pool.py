@@ -1,7 +1,5 @@
 """The recipes of docs/older-clusters.md: one node is redirected, and the others keep their plugins."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """NVIDIA's GPU operator, with the settings that the documents name."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """How many healthy devices the kubelet has of each resource, over time."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

@@ -1,7 +1,5 @@
 """Fixtures of the tests with real vendor plugins. Start them with e2e/vendors/run.sh."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

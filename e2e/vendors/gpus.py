@@ -1,7 +1,5 @@
 """Starts the GPU plugins with bridged or shared GPUs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@
 ``modalias``, DRM devices by class and by number, and KFD's links. They also need real device nodes.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Collection, Mapping

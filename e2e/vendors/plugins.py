@@ -1,7 +1,5 @@
 """The six vendor plugins: the resource that each publishes on the mock host, and how it is started."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

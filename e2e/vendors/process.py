@@ -1,7 +1,5 @@
 """Runs a vendor's plugin as a process in its own namespaces, and restarts it when it exits."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

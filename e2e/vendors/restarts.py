@@ -1,7 +1,5 @@
 """Observes one restart: the kubelet's devices meanwhile, which pods ran, and which processes exited."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterable, Iterator

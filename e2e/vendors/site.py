@@ -1,7 +1,5 @@
 """The *site* of the vendor tests: a real kubelet, the vendors' plugins, and optionally numaplace."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Tables of what a run has found, as Markdown."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 

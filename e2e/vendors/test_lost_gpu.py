@@ -1,7 +1,5 @@
 """One of eight GPUs is lost, and NVIDIA's plugin fails each preference (k8s-device-plugin #2038)."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """numaplace in front of each vendor's plugin, which registers with the kubelet as it always does."""
 
-from __future__ import annotations
-
 import signal
 from contextlib import ExitStack
 from functools import partial

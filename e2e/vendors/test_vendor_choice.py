@@ -1,7 +1,5 @@
 """Behind the relay, pods get devices as good as the vendor's own plugin chooses in the same state."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """How long Allocate takes, by the kubelet's own metric."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

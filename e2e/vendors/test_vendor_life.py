@@ -1,7 +1,5 @@
 """A node's generated life beside a twin, with the real plugins. ``life.story`` has the events."""
 
-from __future__ import annotations
-
 import pytest
 from life.programs import RealPlugins
 from life.site import twin_site

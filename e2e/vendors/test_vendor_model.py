@@ -1,7 +1,5 @@
 """The simulator's model of each plugin responds to GetPreferredAllocation as the real plugin does."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import replace

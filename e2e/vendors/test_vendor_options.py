@@ -1,7 +1,5 @@
 """What vendors give with other settings: CDI names, annotations, mounts, device nodes, shares."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Vendors that are away, stopped, replaced, there before the kubelet, or come by its plugin watcher."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """All vendors at once: the kubelet has their devices, and a pod gets what its vendor gives, unchanged."""
 
-from __future__ import annotations
-
 import fnmatch
 import itertools
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Kubelet, vendors and numaplace are restarted: how long devices are away, and what pods see."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from pathlib import Path

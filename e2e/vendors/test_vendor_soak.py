@@ -1,7 +1,5 @@
 """Restarts of kubelet, vendors and numaplace in random order, many of each (NUMAPLACE_VENDORS_SOAK=50)."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

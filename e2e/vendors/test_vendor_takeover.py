@@ -4,8 +4,6 @@ The kubelet notices up to a second late that the plugin's socket has gone. Befor
 whichever plugin has the resource's name, which is numaplace by then.
 """
 
-from __future__ import annotations
-
 import pytest
 from harness.daemon import Daemon
 from harness.flows import run_one_by_one

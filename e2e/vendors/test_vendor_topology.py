@@ -1,7 +1,5 @@
 """Topology Manager policies: relayed devices go where the strategy says, and are aligned with the CPUs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -5,8 +5,6 @@
     python -m hack.dashboard
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

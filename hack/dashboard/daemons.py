@@ -1,7 +1,5 @@
 """The rows about the daemons' work: decisions, devices, the kubelet and the API server."""
 
-from __future__ import annotations
-
 from hack.dashboard.panels import GREEN, RED, Panel, Row
 from hack.dashboard.queries import (
     AGE,

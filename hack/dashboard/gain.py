@@ -3,8 +3,6 @@
 An unknown figure has no series. So no query here falls back to ``vector(0)``, except for counting daemons.
 """
 
-from __future__ import annotations
-
 from hack.dashboard.panels import UNKNOWN, Panel, Row
 from hack.dashboard.queries import GPUS, HERE, NOT_ATTACHED, OURS, SPLIT_SHARE, amount, by_node, how_many
 

@@ -1,7 +1,5 @@
 """The row about the binding gate. Its replicas have their own job, and no label ``node``."""
 
-from __future__ import annotations
-
 from hack.dashboard.panels import BLUE, GREEN, RED, YELLOW, Panel, Row
 from hack.dashboard.queries import RATE, per_second
 

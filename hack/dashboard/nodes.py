@@ -4,8 +4,6 @@ There may be thousands of nodes, so all rows but the last have a line per resour
 only nodes that have a problem or are among the ten worst.
 """
 
-from __future__ import annotations
-
 from hack.dashboard.panels import BLUE, GREEN, RED, UNKNOWN, YELLOW, Panel, Row
 from hack.dashboard.queries import (
     DOWN,

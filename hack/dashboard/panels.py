@@ -3,8 +3,6 @@
 Grafana's grid is 24 wide. A panel is described without its place; ``lay_out`` fills rows from left to right.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -7,8 +7,6 @@
 Prints a line about it, or every problem, and then fails. Copies its bill of materials to the file SBOM.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import stat

@@ -9,8 +9,6 @@ base image, as Debian's package manager has them under ROOT, and the interpreter
 The result is checked against CycloneDX's own schema.
 """
 
-from __future__ import annotations
-
 import json
 import platform
 import sys

@@ -1,7 +1,5 @@
 """The API server and the kubelet's Pods API give the same answer to whether a pod comes back."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

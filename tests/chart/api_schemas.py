@@ -10,8 +10,6 @@ chart's kinds do not refer to. Most definitions are the same in all versions, so
 list of the versions that have it.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator, Mapping

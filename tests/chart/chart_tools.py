@@ -1,7 +1,5 @@
 """Renders the chart with helm, and parses the manifests."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

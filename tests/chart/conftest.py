@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import os
 
 # These need tools that `make chart` builds; `make test` needs nothing but Python.

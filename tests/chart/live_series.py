@@ -4,8 +4,6 @@ The node ``fine`` is healthy, ``ill`` reports every kind of error, and ``blind``
 state.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ This follows ``generatePodMonitorConfig`` and ``generateServiceMonitorConfig``. 
 is not modelled fails the test, because it could change the labels.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from chart_tools import Manifest, Rendered

@@ -1,7 +1,5 @@
 """Runs Prometheus's own parser, query engine and promtool, which ``tests/chart/tool.sh`` builds."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

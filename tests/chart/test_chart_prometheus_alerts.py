@@ -1,7 +1,5 @@
 """The alerts in Prometheus's own promtool: what each waits for and says, and that a healthy node has none."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

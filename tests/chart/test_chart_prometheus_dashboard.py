@@ -1,7 +1,5 @@
 """The dashboard's queries, asked of Prometheus's own engine over series of the daemon's own metrics."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

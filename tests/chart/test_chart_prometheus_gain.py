@@ -1,7 +1,5 @@
 """The values of the dashboard's first row in promtool, for the clusters of ``test_cli_figures``."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """What the values make of the alerts; what these do is in test_chart_prometheus_alerts.py."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Where the API server has no MutatingAdmissionPolicy, the gate's webhook changes new pods."""
 
-from __future__ import annotations
-
 import pytest
 from chart_tools import render
 from numaplace.cli.servers import gate

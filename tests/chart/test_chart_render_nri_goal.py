@@ -1,7 +1,5 @@
 """With ``nri.mode: exclusive``, the chart, ``config check``, scenarios and ``assess`` fill in the same."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

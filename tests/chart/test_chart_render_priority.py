@@ -1,7 +1,5 @@
 """No pod of the chart or of the example manifest evicts another for its requests, unless asked to."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -3,8 +3,6 @@
 No gate runs here. It counts as reachable, and as having written its ``caBundle``; e2e/cluster tests both.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

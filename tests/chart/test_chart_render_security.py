@@ -1,7 +1,5 @@
 """The tables of docs/security.md are what the chart renders with every feature switched on."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 

@@ -1,7 +1,5 @@
 """Text values stay text in the manifests, and the chart works as a subchart."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from itertools import product

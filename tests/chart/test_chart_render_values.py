@@ -1,7 +1,5 @@
 """``numaplace config check`` reads a values file as the chart does."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

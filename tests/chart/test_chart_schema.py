@@ -1,7 +1,5 @@
 """values.schema.json says what the daemon's configuration model says; defaults are the daemon's."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The dashboard's file, as Grafana reads it."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs the command line and captures its output. Also writes a sysfs with two NUMA nodes."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import dataclass, field
 from pathlib import Path

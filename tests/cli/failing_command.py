@@ -1,7 +1,5 @@
 """A command that fails in the way that its argument names."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from numaplace.cli.console import Console

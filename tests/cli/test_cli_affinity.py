@@ -1,7 +1,5 @@
 """``numaplace affinity`` prints the terms that match the fit labels."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """``fit`` prints how to free a node. The node to free is ``a``, and ``b`` has room for its replicas."""
 
-from __future__ import annotations
-
 import io
 import json
 import random

@@ -1,7 +1,5 @@
 """``explain`` says that a failed pod's devices come last."""
 
-from __future__ import annotations
-
 import io
 import json
 

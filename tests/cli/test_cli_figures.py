@@ -1,7 +1,5 @@
 """The figures of ``report`` and ``assess``: near NICs, empty nodes and split containers."""
 
-from __future__ import annotations
-
 import io
 import json
 import textwrap

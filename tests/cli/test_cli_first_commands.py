@@ -1,7 +1,5 @@
 """The first commands work with a shell's pipes, and say what they need on other systems than Linux."""
 
-from __future__ import annotations
-
 import os
 import runpy
 import shlex

@@ -1,7 +1,5 @@
 """``inspect`` says on which CPUs containers run that the daemon has pinned."""
 
-from __future__ import annotations
-
 from numaplace.api.codec import decode
 from numaplace.api.nri import NriStatus
 from numaplace.cli.node.inspect_output import nri_section

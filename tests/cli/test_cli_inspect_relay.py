@@ -1,7 +1,5 @@
 """``inspect`` names the vendor's device plugin of each relayed resource."""
 
-from __future__ import annotations
-
 from numaplace.api.codec import decode
 from numaplace.api.relay import RelayStatus
 from numaplace.cli.node.inspect_output import relay_document, relay_section

@@ -1,7 +1,5 @@
 """inspect where steering withholds topology: the kubelet shows none, the daemon says where devices are."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """``numaplace kubelet-config`` beside an emulated kubelet. e2e/test_kubelet_config.py starts real ones."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

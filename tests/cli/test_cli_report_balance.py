@@ -1,7 +1,5 @@
 """The balance in ``numaplace report``, for several nodes."""
 
-from __future__ import annotations
-
 import io
 import json
 from itertools import count

@@ -1,7 +1,5 @@
 """``numaplace topology`` on a machine with two PCIe switches, each with a GPU and a NIC."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

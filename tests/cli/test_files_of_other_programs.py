@@ -1,7 +1,5 @@
 """A file that its own program accepts gives that program's result. numaplace's own files stay strict."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A value of another type in an example file gives a result, or exit code 2 with the key's name."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The setting ``closeness``: words, pairs, and back to a document."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Files that somebody else writes: whatever is in them, it is used, or refused in a few words."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """The daemon with a fake API server: credentials, pods, and the NodeResourceTopology object."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """DRA objects as an API server has them."""
 
-from __future__ import annotations
-
 from cluster_site import NODE
 
 DRIVER = "gpu.nvidia.com"

@@ -3,8 +3,6 @@
 Tests of the start itself (imports, the demo, errors) use the real ``running_daemon``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import json

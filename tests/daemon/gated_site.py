@@ -1,7 +1,5 @@
 """A daemon with the binding gate in use, on the emulated kubelet."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from dataclasses import replace
 

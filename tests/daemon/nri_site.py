@@ -1,7 +1,5 @@
 """A daemon connected over NRI to a fake container runtime, which starts the emulated kubelet's pods."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A daemon with a relay, and fake vendor plugins (``personas``) that register with the relay."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Sequence

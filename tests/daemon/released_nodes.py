@@ -1,7 +1,5 @@
 """Runs two daemons, and collects what they serve and store. ``make record`` saves this for each release."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

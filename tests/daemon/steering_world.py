@@ -1,7 +1,5 @@
 """A steering controller with a scripted kubelet, without sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from dataclasses import dataclass, field, replace

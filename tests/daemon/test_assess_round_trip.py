@@ -1,7 +1,5 @@
 """``assess`` keeps its promise: observe a node, apply the printed values, recreate the pods, and compare."""
 
-from __future__ import annotations
-
 import random
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """The daemon reports the batch schedulers of its pods, so that ``assess`` can point to their settings."""
 
-from __future__ import annotations
-
 import json
 
 import servers

@@ -1,7 +1,5 @@
 """The daemon with an API server: who asks for what is known. When it is away, placement goes on."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Devices beside the CPUs that a kubelet without a Topology Manager will give the container."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

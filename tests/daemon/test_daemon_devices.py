@@ -1,7 +1,5 @@
 """What the host shows, as the kubelet gets it."""
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

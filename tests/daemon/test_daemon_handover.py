@@ -1,7 +1,5 @@
 """Two daemons on one node: the second one waits, and takes over without a gap."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

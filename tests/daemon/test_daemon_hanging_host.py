@@ -1,7 +1,5 @@
 """A host whose files hang in the kernel: a FIFO that nobody writes to stands for a driver."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """The pages: metrics after some decisions, health, and what they say when something is missing."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Clients of the pages that come in numbers, never finish, or never read: they cost next to nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """What is off takes no memory: its modules are not imported."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -4,8 +4,6 @@ Under policy ``none`` the request is known from the API server; e2e tells a real
 the others the gate announces it, and steering follows the memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The log: JSON lines, and never a reason to wait."""
 
-from __future__ import annotations
-
 import io
 import json
 import logging

@@ -1,7 +1,5 @@
 """A daemon without resources measures placement, which is the baseline of the dashboard's first row."""
 
-from __future__ import annotations
-
 from cluster_site import connected, created, known, settled
 from daemon_site import GPU, SOURCES, http_anywhere, total
 

@@ -1,7 +1,5 @@
 """Another device plugin serves a resource of ours: numaplace leaves it to that one."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

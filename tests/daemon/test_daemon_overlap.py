@@ -1,7 +1,5 @@
 """Hardware that several entries select, or that pods hold under another id, is offered only once."""
 
-from __future__ import annotations
-
 import pytest
 from daemon_site import GPU, VF, VFS_PER_NODE
 from demo.emulator.smallplugin import SmallPlugin, device

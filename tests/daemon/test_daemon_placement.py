@@ -1,7 +1,5 @@
 """Where pods land, with the daemon's own sockets between the kubelet and the decision."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

@@ -1,7 +1,5 @@
 """What pods request is known from the kubelet's Pods API, without an API server."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """SIGHUP: accepted in place, by a new start, or refused with nothing changed."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Whatever is asked of the daemon's socket, there is an answer, and a valid one where there can be one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import AsyncExitStack

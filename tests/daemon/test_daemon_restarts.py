@@ -1,7 +1,5 @@
 """Kubelet and daemon come and go."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """The daemon learns of a failed pod from the API server, and its retry gets other devices."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

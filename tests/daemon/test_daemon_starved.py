@@ -1,7 +1,5 @@
 """A daemon that waits for a CPU for longer than its deadline still places and steers the pod."""
 
-from __future__ import annotations
-
 import pytest
 from daemon_site import GPU, VF
 from gated_site import bind, box, gated, spec

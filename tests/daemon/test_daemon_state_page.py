@@ -1,7 +1,5 @@
 """The page ``/state``, and what ``nodes``, ``fit`` and ``report`` make of it."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """Tasks outlive their failures."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """``assess``, ``report`` and ``doctor`` name what the daemon cannot see, instead of reporting it as good."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 

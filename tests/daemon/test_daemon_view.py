@@ -1,7 +1,5 @@
 """Commands and metrics report the node as the daemon sees it, including NRI's CPUs and memory."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """docs/kind.md: its device plugin and pods do what it says, with the real daemon and an emulated kubelet."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import sys

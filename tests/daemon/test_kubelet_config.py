@@ -1,7 +1,5 @@
 """What steering knows of the kubelet: where its configuration is found, and what cannot be predicted."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """An invented vendor is added by one row of the table, as docs/internals/architecture.md describes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The Node's extended resources: few requests, a bounded wait, and none of a device plugin."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The daemon, its endpoints, the commands and the simulator agree about a node after every step."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -4,8 +4,6 @@ Two things are compared: what pods get, and each record of settings that the dae
 that keeps an old record fails here, even if these pods do not show it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import gc

@@ -1,7 +1,5 @@
 """How an Allocate is matched with the question before it."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 

@@ -1,7 +1,5 @@
 """The daemon says why a pod with its only data in an emptyDir has no marker, and how it can get one."""
 
-from __future__ import annotations
-
 import json
 
 from cluster_site import env_of

@@ -1,7 +1,5 @@
 """The configuration of the chart's goal spread, on a node whose VFs another plugin serves."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from daemon_site import PATIENT, VF, http_anywhere, pod, until

@@ -1,7 +1,5 @@
 """The gate's side of ``POST /turn``, for pods of the kubelet emulator."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import asynccontextmanager

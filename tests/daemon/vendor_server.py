@@ -1,7 +1,5 @@
 """A server whose GPUs and NICs belong to vendors' plugins, and the commands that an evaluator runs on it."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

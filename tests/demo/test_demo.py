@@ -1,7 +1,5 @@
 """``numaplace demo``: the promise of the first page of the README."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

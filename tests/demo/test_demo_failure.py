@@ -1,7 +1,5 @@
 """The demo when its daemon fails, its reader exits, or it is killed."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

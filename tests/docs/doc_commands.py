@@ -7,8 +7,6 @@ known program. Comments and continuation lines work as in a shell.
 A ``text`` block after "You should see" is an excerpt of the previous command's output.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

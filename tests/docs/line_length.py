@@ -1,7 +1,5 @@
 """Lint for `make check`: prose in Markdown files has at most 120 characters per line."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """The Helm values that the manual shows, in YAML blocks and within sentences."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The settings of docs/steering.md and docs/databases.md, and the stories of docs/kep-6007.md."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any, NamedTuple

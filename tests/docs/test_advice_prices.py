@@ -3,8 +3,6 @@
 This reads the texts of all commands and Events. ``test_doctor_remedies`` applies the changes of ``doctor``.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

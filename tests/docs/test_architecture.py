@@ -1,7 +1,5 @@
 """The tree in the page on architecture is the tree of the package."""
 
-from __future__ import annotations
-
 import pkgutil
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@
 no document has any more does, too. ``cases/docs/examples.yaml`` does the same for the example files.
 """
 
-from __future__ import annotations
-
 import importlib
 import io
 import re

@@ -1,7 +1,5 @@
 """The command of docs/examples/dpdk.yaml. e2e/guest runs it with real DPDK, but only on a few CPUs."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The table of KEP-6007's parts: its commands show what their rows say, and its names exist."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """The README's figures follow from those of the study."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

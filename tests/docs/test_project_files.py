@@ -1,7 +1,5 @@
 """The workflows for GitHub, and the copies of the version."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

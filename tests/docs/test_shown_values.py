@@ -1,7 +1,5 @@
 """The manual writes the daemon's keys as Helm needs them. tests/chart renders the values with Helm."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

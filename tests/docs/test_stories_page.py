@@ -1,7 +1,5 @@
 """docs/steering.md: each story's scenario has its documented settings, and needs them for its result."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

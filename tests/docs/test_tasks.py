@@ -1,7 +1,5 @@
 """A cluster test follows each walkthrough, and compares its output with the page's excerpts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A fake host and an emulated kubelet that tests can break, and helpers to query ``doctor``'s findings."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field

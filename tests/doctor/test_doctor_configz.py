@@ -1,7 +1,5 @@
 """In the daemon's pod, doctor reads the running kubelet's configuration as the daemon does."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """NUMA nodes and devices that are not as they should be."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """``doctor`` says whether the Node's fit labels are up to date."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A healthy node, a machine without a kubelet, and what the command prints of them."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """A NUMA node that lacks a size of hugepages. ``test_missing_hugepages`` places pods after each remedy."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """``doctor`` judges the objects that the kubectl plugin has collected."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

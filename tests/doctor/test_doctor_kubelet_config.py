@@ -1,7 +1,5 @@
 """What the kubelet's configuration says, where it is found, and whether a kubelet starts with it."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """``doctor`` must explain a kubelet that does not start, so no value of its file may stop ``doctor``."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Plugins that numaplace has left, on a kubelet before 1.37."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

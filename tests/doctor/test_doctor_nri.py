@@ -1,7 +1,5 @@
 """The container runtime: is it there, is it connected, does somebody else set the same CPUs."""
 
-from __future__ import annotations
-
 import shlex
 import socket
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Advice for servers with more than 8 NUMA nodes must not stop or hang their kubelet."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

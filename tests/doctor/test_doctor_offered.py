@@ -1,7 +1,5 @@
 """The devices that an entry selects, compared with those that the kubelet has under the entry's name."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

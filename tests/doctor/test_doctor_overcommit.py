@@ -1,7 +1,5 @@
 """doctor warns if the containers on a NUMA node's CPUs request more unpinned memory than it has."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

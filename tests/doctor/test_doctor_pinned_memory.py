@@ -1,7 +1,5 @@
 """doctor names the pods that the kubelet's restart would stop. e2e/test_kubelet_config.py tries that."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """Other plugins on the node, the running daemon, and limits."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading

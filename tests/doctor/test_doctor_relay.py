@@ -1,7 +1,5 @@
 """Device plugins of vendors behind the relay."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Remedies for the binding gate. ``doctor`` judges the response of a running gate to its probe."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from doctor_site import Report

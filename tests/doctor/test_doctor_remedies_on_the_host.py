@@ -1,7 +1,5 @@
 """Remedies for a host with a fault or with unusual paths. A setting or a mount changes."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

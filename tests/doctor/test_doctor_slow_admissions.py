@@ -1,7 +1,5 @@
 """On a DGX A100's layout, doctor advises no policy that stalls the kubelet, and warns where one does."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Broken sockets, folders and PodResources APIs."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What people read, and that the documents know every check."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

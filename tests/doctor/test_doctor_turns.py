@@ -1,7 +1,5 @@
 """What doctor says about turns and the marker."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

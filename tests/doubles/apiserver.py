@@ -6,8 +6,6 @@ bookmarks. A forgotten version gets 410 Gone. An Event or object whose name is t
 gets 409. Connections are kept alive.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """The fake API server's other objects: any kind, by path, with optimistic locking."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Certificates as clusters and companies issue them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -5,8 +5,6 @@ time. If the plugin responds late or violates the protocol, the runtime disconne
 starts without its adjustments.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The fake runtime's connection to one plugin: its registration, and calls to it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass

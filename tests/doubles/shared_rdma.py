@@ -1,7 +1,5 @@
 """The RDMA shared device plugin: numbered devices, each of which gives all NICs of the resource."""
 
-from __future__ import annotations
-
 import threading
 from concurrent import futures
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ The library queues at most 256 frames (nri ``pkg/net/multiplex``), and reads thr
 frame must fit into that buffer or, in the middle of a message's data, into the rest of the data.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

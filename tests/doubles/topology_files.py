@@ -5,8 +5,6 @@ a ``-`` separates the switches below one root port. So ``GN-N G`` has a GPU with
 PXB, and a GPU at PHB to these. Each NUMA node has one host bridge and 32 CPUs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import count, groupby

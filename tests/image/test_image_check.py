@@ -1,7 +1,5 @@
 """The check of a built image finds what is wrong with it; the Dockerfile has what it looks for."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

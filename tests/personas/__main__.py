@@ -4,8 +4,6 @@ Each event is printed to standard output as a line of JSON. SIGHUP rereads the f
 the ListAndWatch streams.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

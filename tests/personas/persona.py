@@ -1,7 +1,5 @@
 """The life cycle of a fake vendor plugin: start, registration, restarts of its server, and exit."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """The service that the kubelet's plugin watcher calls on a plugin that does not call Register."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

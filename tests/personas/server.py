@@ -1,7 +1,5 @@
 """A fake vendor plugin's gRPC server, which can leave its socket file behind as the real plugin would."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The DevicePlugin service of a fake vendor plugin, which records the calls that it receives."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Describes a vendor's device plugin as data: its life cycle, device lists and responses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum

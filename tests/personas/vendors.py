@@ -1,7 +1,5 @@
 """The behaviour of six vendors' device plugins, as observed by running the real programs."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import Counter

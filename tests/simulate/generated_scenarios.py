@@ -1,7 +1,5 @@
 """Generated scenarios, and the check that nothing is allocated twice."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from hypothesis import strategies as st

@@ -5,8 +5,6 @@ expected values for each pod. They refer to the pod's only container, or are lis
 ``containers``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A simulated node under the goal ``spread``, whose ``/state`` is what its daemon would serve."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import count

@@ -4,8 +4,6 @@ The PCI trees are in the notation of ``servers.py``. Memory, hugepages, the numb
 distances are made up.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import cached_property

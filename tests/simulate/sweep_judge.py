@@ -4,8 +4,6 @@ This module imports nothing of numaplace. It knows the server, the request, and 
 A container's *leaders* are its GPUs, or its VFs if it has no GPU. A VF counts as its port.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import cache, cached_property

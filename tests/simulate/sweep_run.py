@@ -1,7 +1,5 @@
 """Runs a history of the sweep in the simulator."""
 
-from __future__ import annotations
-
 from functools import partial
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """The settings of one history of the sweep. Each is drawn by itself, so that all of them meet."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field, fields, replace
 

@@ -1,7 +1,5 @@
 """Scenarios of network functions, and the ``simulate`` command on them."""
 
-from __future__ import annotations
-
 import io
 import json
 

@@ -1,7 +1,5 @@
 """On random PCI trees, a container's GPUs and NICs are as good as the best of all possible choices."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from itertools import combinations, combinations_with_replacement

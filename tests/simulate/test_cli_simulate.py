@@ -1,7 +1,5 @@
 """``numaplace simulate`` and ``numaplace explain`` from the command line."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

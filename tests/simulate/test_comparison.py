@@ -1,7 +1,5 @@
 """The same steps under several settings (``simulate --compare``)."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """``simulate`` and ``explain`` follow the label for exclusive CPUs under NRI, and only there."""
 
-from __future__ import annotations
-
 import io
 import json
 

@@ -5,8 +5,6 @@ that the earlier pods have got. A pod whose memory spans NUMA nodes is deleted a
 not say how that memory is divided. The GPUs have no vendor's plugin, which would have the last word.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import combinations
 from random import Random

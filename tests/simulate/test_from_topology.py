@@ -1,7 +1,5 @@
 """``simulate --from-topology``: the printed scenario is the file's machine, and the gain is stated."""
 
-from __future__ import annotations
-
 import io
 import json
 import random

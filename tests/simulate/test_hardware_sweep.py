@@ -4,8 +4,6 @@ A test of a rule cannot show that the rule is wrong, or that a fix leaves other 
 counts the containers that could have had a better place.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import fields
 

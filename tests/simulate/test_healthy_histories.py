@@ -3,8 +3,6 @@
 ``pytest -s`` prints each mix's rate. With NUMAPLACE_TEST_SEEDS=10, each is under 1 % of 1,000 states.
 """
 
-from __future__ import annotations
-
 from itertools import chain, islice
 from random import Random
 from statistics import fmean

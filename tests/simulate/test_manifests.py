@@ -1,7 +1,5 @@
 """Kubernetes objects as users have them: in a file of their own, and as a scenario's steps."""
 
-from __future__ import annotations
-
 import json
 
 import msgspec

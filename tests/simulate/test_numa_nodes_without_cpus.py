@@ -1,7 +1,5 @@
 """Steering leads no pod to a NUMA node without CPUs, such as CXL memory, unless the kubelet alone would."""
 
-from __future__ import annotations
-
 import io
 import json
 

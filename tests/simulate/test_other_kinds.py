@@ -1,7 +1,5 @@
 """Objects of other projects and stored pods in a scenario: each is applied, or named in a note."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.config.yamlfile.document import plain_value
 from numaplace.simulate.scenario.load import parse_scenario

@@ -1,7 +1,5 @@
 """Placements on the layouts of real servers, in either order of the kubelet's calls."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """Outcomes recorded from the kubelet's own managers, v1.37.2 (``python -m harness.record`` in e2e)."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

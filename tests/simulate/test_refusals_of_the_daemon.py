@@ -1,7 +1,5 @@
 """``simulate`` does not steer on a kubelet on which the daemon does not."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The cause of a rejection, and advice that the simulated kubelet confirms."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from random import Random

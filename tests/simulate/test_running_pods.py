@@ -1,7 +1,5 @@
 """Pods that run from the start, with exactly what they hold."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document

@@ -1,7 +1,5 @@
 """Public reports and the KEP's worked examples as scenarios, with their outcomes."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """What scenario files may say, and that every wrong one is refused in words."""
 
-from __future__ import annotations
-
 import json
 from fractions import Fraction
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A node and its kubelet's configuration as users have them, and the rules of each kubelet version."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.simulate.scenario.load import parse_scenario
 from numaplace.simulate.simulator.document import run_document

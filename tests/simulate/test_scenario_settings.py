@@ -1,7 +1,5 @@
 """A scenario's ``placement`` section has the configuration's keys, and its pods have annotations."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.simulate.simulator.comparison import compare, settings_for
 from numaplace.simulate.simulator.document import run_document

@@ -1,7 +1,5 @@
 """The note about pods whose containers the goal puts on different NUMA nodes."""
 
-from __future__ import annotations
-
 import pytest
 from telco_scenarios import ALIGNING, container, homes, printed, result, scenario
 

@@ -1,7 +1,5 @@
 """What a run gives: the contract's document, each way to enforce a strategy, the initial state."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """``enforcement: gate`` against ``enforcement: kubelet``, the KEP's own engine, with nothing declared."""
 
-from __future__ import annotations
-
 import json
 import random
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Enforcement nri: a kubelet that pins and aligns nothing, and numaplace as the node's managers."""
 
-from __future__ import annotations
-
 import io
 import json
 from random import Random

@@ -1,7 +1,5 @@
 """What holds of every run: nothing is given twice, nothing is lost, nothing depends on chance."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

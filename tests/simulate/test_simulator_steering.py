@@ -1,7 +1,5 @@
 """Steering in the simulator: never worse than without, the strategy followed, and always a reason."""
 
-from __future__ import annotations
-
 import io
 import itertools
 import json

@@ -1,7 +1,5 @@
 """A goal on servers with several NUMA nodes per socket, with NVLink bridges, and with AMD's XGMI hives."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """``explain`` and ``simulate`` advise no setting that would stall the kubelet."""
 
-from __future__ import annotations
-
 import io
 import json
 

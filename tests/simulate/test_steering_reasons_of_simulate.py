@@ -1,7 +1,5 @@
 """``simulate`` and ``explain`` show KEP-6007's scores for the pods that numaplace steers."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """Under a strict policy, ``nri.memory: prefer`` rejects no pod that ``false`` admits in the same state."""
 
-from __future__ import annotations
-
 import json
 import random
 

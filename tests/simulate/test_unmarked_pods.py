@@ -1,7 +1,5 @@
 """A scenario's pods without the marker get a note whose advice works, and a labelled Namespace marks them."""
 
-from __future__ import annotations
-
 import io
 import json
 

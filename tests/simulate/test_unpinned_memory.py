@@ -1,7 +1,5 @@
 """``simulate`` and ``explain`` say where unpinned memory has decided, and where an excess remains."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.names import MARKER
 from numaplace.core.model.podresources import Allocatable, ContainerUse, PodUse

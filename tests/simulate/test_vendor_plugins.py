@@ -1,7 +1,5 @@
 """Without numaplace, and behind it, the simulator has the user's plugin. e2e/vendors runs the real ones."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Makes ``study`` importable: it is in the repository's root, outside the package."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

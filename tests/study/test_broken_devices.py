@@ -1,7 +1,5 @@
 """The study of Jobs that fail and are retried."""
 
-from __future__ import annotations
-
 import pytest
 
 from study import broken_shares

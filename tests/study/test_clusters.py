@@ -1,7 +1,5 @@
 """The study's clusters, on traces whose results can be worked out by hand."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The study of clusters with bridges, and of unequal NUMA nodes."""
 
-from __future__ import annotations
-
 from numaplace.core.model.names import Strategy
 
 from study import layouts

@@ -1,7 +1,5 @@
 """The study of GPUs that are linked in pairs."""
 
-from __future__ import annotations
-
 import pytest
 
 from study.links import BRIDGE, ROWS, SWITCH, Arm, Row, main, play

@@ -1,7 +1,5 @@
 """The offline optimum is what brute force finds, and nobody beats it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

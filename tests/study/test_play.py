@@ -1,7 +1,5 @@
 """A played trace: what is counted, against small traces whose outcome can be seen by hand."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

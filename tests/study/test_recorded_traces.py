@@ -1,7 +1,5 @@
 """``python -m study --trace FILE`` reads an operator's jobs and replays them."""
 
-from __future__ import annotations
-
 import gzip
 import json
 

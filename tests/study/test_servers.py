@@ -1,7 +1,5 @@
 """The study of real servers."""
 
-from __future__ import annotations
-
 import pytest
 
 from study.servers import RDMA, ROWS, Row, machine_of, main, play, world_of

@@ -1,7 +1,5 @@
 """Large services beside Jobs: the default spreading, and the plans of ``fit``."""
 
-from __future__ import annotations
-
 import pytest
 
 from study.cluster import SECOND

@@ -1,7 +1,5 @@
 """The command: repeatable, readable, complete."""
 
-from __future__ import annotations
-
 import json
 import xml.etree.ElementTree as ET
 from dataclasses import replace

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 from numaplace.util.pacing import Backoff, Retries, TokenBucket, TokenBuckets
 from numaplace.util.recent import Recent

@@ -1,7 +1,5 @@
 """Time limits that do not count waits for a CPU."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """Calls that hang: each is left behind, up to a limit."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import threading

@@ -1,7 +1,5 @@
 """A part of the daemon's ``/state`` response. ``numaplace explain`` uses it to predict a pod's admission."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from numaplace.api.codec import Record

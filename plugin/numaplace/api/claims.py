@@ -1,7 +1,5 @@
 """``/claims``: the node's DRA devices and the pods that hold them, for ``inspect`` and ``doctor``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 

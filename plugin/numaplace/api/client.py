@@ -1,7 +1,5 @@
 """The HTTP client for a daemon's endpoints. It sends no credentials and uses no proxy."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import quote, urlsplit
 

@@ -1,7 +1,5 @@
 """The base classes of the daemon's HTTP responses, and their JSON encoding."""
 
-from __future__ import annotations
-
 import json
 from typing import ClassVar
 

@@ -4,8 +4,6 @@ These *fit labels* tell the scheduler how large a request the node can still ser
 (``core.scheduling.labels``).
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from numaplace.api.codec import Endpoint

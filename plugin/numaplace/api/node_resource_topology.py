@@ -1,7 +1,5 @@
 """``/node-resource-topology``: whether the node's NodeResourceTopology object is up to date."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from numaplace.api.codec import Endpoint

@@ -1,7 +1,5 @@
 """``/rejections``: the pods that the kubelet has recently rejected, for ``explain``."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from numaplace.api.codec import Endpoint, Record

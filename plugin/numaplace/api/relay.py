@@ -5,8 +5,6 @@ device plugin. Either the plugin registers with numaplace, or numaplace *attache
 registered with the kubelet (``core.attaching``).
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import ClassVar
 

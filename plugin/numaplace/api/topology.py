@@ -1,7 +1,5 @@
 """``/topology``: the PCI paths of devices, and which GPU is paired with which NIC in each container."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from numaplace.api.codec import Endpoint, Record

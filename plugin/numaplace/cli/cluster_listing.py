@@ -19,8 +19,6 @@ add some.
 workload have equal fields, so the parsed values are cached and shared between them.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """A command's output streams and environment. They are passed as an argument, so tests need no patching."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

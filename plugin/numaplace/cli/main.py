@@ -3,8 +3,6 @@
 Only the requested command's module is imported. For example, the daemon does not load the demo's code.
 """
 
-from __future__ import annotations
-
 import importlib
 import io
 import os

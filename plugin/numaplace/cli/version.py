@@ -1,7 +1,5 @@
 """``numaplace version``."""
 
-from __future__ import annotations
-
 import platform
 from argparse import ArgumentParser
 from collections.abc import Sequence

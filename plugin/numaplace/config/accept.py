@@ -5,8 +5,6 @@ up. With ``relay.accept``, the plugin registers with numaplace. With ``relay.att
 with the kubelet, and numaplace *attaches* by registering the same resource after it (``core.attaching``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 

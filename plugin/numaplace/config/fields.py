@@ -1,7 +1,5 @@
 """Inspects the records of ``config.schema``, to find their keys and the type of each key's value."""
 
-from __future__ import annotations
-
 import types
 import typing
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Recognises other files that users pass by mistake in place of numaplace's configuration."""
 
-from __future__ import annotations
-
 from numaplace.config.values import daemon_keys, is_chart_values
 from numaplace.config.yamlfile.document import Scalar, Section
 

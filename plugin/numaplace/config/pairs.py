@@ -3,8 +3,6 @@
 A container's devices of two paired resources should be close to each other, ideally under one PCIe switch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar

@@ -4,8 +4,6 @@ This module repeats the logic of the chart's template ``numaplace.daemonSets``, 
 checked without Helm.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.config.fields import fields_of

@@ -3,8 +3,6 @@
 Each value is read independently of the others, so that one run reports every problem to the user.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

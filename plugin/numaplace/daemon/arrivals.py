@@ -3,8 +3,6 @@
 The *binding gate* is the webhook that announces a pod to its node's daemon before the pod is bound.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from numaplace.core.model.pod import Pod, PodUid

@@ -3,8 +3,6 @@
 The thread pauses after each simulated admission, so that it does not slow down the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -19,20 +19,15 @@ example, assume that the socket was created at second 10.7:
   heartbeat, or if the heartbeat or the socket's time is in the future because the clock was set back.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 from numaplace.util.errors import PeerError
-
-if TYPE_CHECKING:
-    from numaplace.adapters.apiserver.configz import ReportedVersion
+lazy from numaplace.adapters.apiserver.configz import ReportedVersion
 
 POLL_SECONDS = 0.25
 SETTLE_SECONDS = 2.0

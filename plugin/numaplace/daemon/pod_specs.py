@@ -4,8 +4,6 @@ The Pods API shows a pod while it is being admitted, and needs neither credentia
 on by default only from Kubernetes 1.37, so its absence is not an error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from pathlib import Path
 from typing import Protocol

@@ -1,9 +1,6 @@
 """Builds each resource's ``Supply``, the origin of its devices: a vendor plugin, or a scan of the host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from numaplace.adapters.host.sriov.device_info import DeviceInfoFiles
 from numaplace.config.schema import Config, HostConfig, ResourceConfig
@@ -14,9 +11,7 @@ from numaplace.daemon.resources.host_supply import HostSupply
 from numaplace.daemon.resources.sources import numa_lookup_of, source_of
 from numaplace.daemon.resources.sriov_supply import SriovSupply
 from numaplace.daemon.resources.supply import Supply
-
-if TYPE_CHECKING:
-    from numaplace.daemon.features.relay.relay import Relay
+lazy from numaplace.daemon.features.relay.relay import Relay
 
 
 def supplies_of(

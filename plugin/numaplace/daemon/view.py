@@ -1,7 +1,5 @@
 """Builds the daemon's ``NodeView``: a snapshot of the node's resources and their use, for reports."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The real daemon as a child process, with its log read line by line."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -6,8 +6,6 @@ steps for Topology Manager policy ``none``, and the result is read back through 
 simulated, and random choices have a seed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import tempfile

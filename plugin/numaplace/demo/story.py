@@ -1,7 +1,5 @@
 """The demo's node and pods. The pods are few enough to follow, and each strategy places them differently."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ The daemon's metrics count that failure like any other of the network. doctor ha
 its pod, so it repeats the handshake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing, suppress
 

@@ -1,7 +1,5 @@
 """The result of a check: a finding, with its severity."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Derives from doctor's facts the resources for which the kubelet computes hints."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from numaplace.adapters.kubelet.versions import minor_number

@@ -1,7 +1,5 @@
 """Locates the kubelet's devices on the PCI bus, as the commands ``assess`` and ``report`` do."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection
 from pathlib import Path

@@ -3,8 +3,6 @@
 The command that calls this module needs the daemon's credentials, which it has in the daemon's pod.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, closing, suppress

@@ -5,8 +5,6 @@ of Register would change the kubelet's state. So doctor only connects to a socke
 shows whether there is a listener, and ``SO_PEERCRED`` names the process that called ``listen``.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import stat

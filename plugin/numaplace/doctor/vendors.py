@@ -4,8 +4,6 @@ Most of the advice says how to *redirect* a plugin, so that it registers with nu
 kubelet.
 """
 
-from __future__ import annotations
-
 from numaplace.adapters.kubelet.constants import KUBELET_SOCKET, OWN_DIRECTORY
 from numaplace.config.schema import NriMode
 from numaplace.core.explain.remedies import aligning_remedy

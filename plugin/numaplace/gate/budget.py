@@ -5,8 +5,6 @@ wait, and another counts the bytes of large pod specs. The limit per namespace k
 from exhausting a replica of the webhook.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

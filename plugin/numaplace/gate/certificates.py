@@ -5,8 +5,6 @@ and stores it in a Secret. The *bundle* is the list of certificates that the API
 the webhook configurations have as ``caBundle``.
 """
 
-from __future__ import annotations
-
 import base64
 import ctypes
 import os

@@ -4,8 +4,6 @@ The *gate* is the admission webhook for pods' bindings. After a denial, the pod 
 scheduler tries again.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field

@@ -17,8 +17,6 @@ If the API server cannot apply a patch, the pod's creation fails, even with ``fa
 patch creates each missing parent object, and removes only entries that the review shows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

@@ -3,8 +3,6 @@
 That label lets a namespace's pods stay pending until a node can align them (``gate.waiting``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable
 
 import msgspec

@@ -4,8 +4,6 @@ The review is not trusted, because any client can send one. The API server has n
 the pod may have no name. Only the keys that the webhooks read are decoded.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import msgspec

@@ -3,8 +3,6 @@
 A pod is *denied* if the gate, the admission webhook for pods' bindings, has not allowed its binding.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A request is not trusted, because any client may have written it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated

@@ -17,8 +17,6 @@ A pod is still read if it has no copy: the watch has not shown the pod, or the p
 pods are pending.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ the admission webhook that denies the bindings. The end of the wait is the pod's
 label's value, such as ``10m``. So all replicas of the gate compute the same deadline, even after a restart.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Collection

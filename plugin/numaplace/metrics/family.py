@@ -1,7 +1,5 @@
 """Metric families in a private registry. A *child* is a family's series for one set of label values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram

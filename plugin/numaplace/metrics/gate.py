@@ -4,8 +4,6 @@ The gate is an admission webhook for the bindings of pods to nodes. It holds a b
 when the node's daemon is ready for the pod's admission.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 

@@ -5,8 +5,6 @@ The value of any other label is a resource name, a NUMA node, or a name that num
 docs/metrics.md describes the metrics. ``core.steering`` defines *steering*, the *gate* and a *turn*.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 FALLBACK_OUTCOME = "fallback"

@@ -4,8 +4,6 @@ The daemon only stores a reference to each new snapshot, so these metrics add no
 series of a resource disappear as soon as a snapshot no longer has that resource.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from prometheus_client.core import GaugeMetricFamily, Metric

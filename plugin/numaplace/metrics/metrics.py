@@ -6,8 +6,6 @@ PromQL's ``increase`` and ``rate`` do not see the event with which a series begi
 incidents start at 0, as soon as their resource, task or feature runs.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 

@@ -3,8 +3,6 @@
 To *pin* a container is to give it exclusive CPUs or the memory of certain NUMA nodes (``core.pinning``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 

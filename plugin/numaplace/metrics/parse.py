@@ -1,7 +1,5 @@
 """Reads the Prometheus text format."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Detects whether the current asyncio task itself was cancelled, and not just an operation that it awaits."""
 
-from __future__ import annotations
-
 import asyncio
 
 

@@ -1,7 +1,5 @@
 """Lets a caller put a time limit on a pure computation, which has no access to a clock."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

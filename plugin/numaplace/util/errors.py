@@ -5,8 +5,6 @@ They are classified by how the caller handles them. The user must fix an ``Input
 not a ``NumaplaceError`` is a bug.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable

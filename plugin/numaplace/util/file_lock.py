@@ -1,7 +1,5 @@
 """Locks between the daemons of one node. The kernel releases them when their holder exits."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Collection

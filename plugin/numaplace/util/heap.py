@@ -6,8 +6,6 @@ each placement decision. With the default, the memory would be returned and faul
 page faults would take three quarters of the CPU time that reading the response needs.
 """
 
-from __future__ import annotations
-
 import ctypes
 import gc
 from collections.abc import Iterator

@@ -9,8 +9,6 @@ in one of three pools:
   admission webhook (``numaplace.gate``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import select

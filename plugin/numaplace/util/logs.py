@@ -5,8 +5,6 @@ container runtime's disk is full. A blocked write must not stall a pod's admissi
 for numaplace's response without a timeout.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import queue

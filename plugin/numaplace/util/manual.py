@@ -3,8 +3,6 @@
 The wheel and the image install a copy of them.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

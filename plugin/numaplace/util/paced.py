@@ -1,7 +1,5 @@
 """Throttles a frequently requested callback, so that it uses at most about a tenth of one CPU."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

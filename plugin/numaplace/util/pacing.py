@@ -1,7 +1,5 @@
 """Rate limits and back-offs. They read no clock and never sleep: the caller does both."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Hashable
 

@@ -16,8 +16,6 @@ Use ``asyncio.timeout`` instead to respond to a caller that has its own wall-clo
 runtime and numaplace's admission webhook (``numaplace.gate``) are such callers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Logs a persistent problem once when it begins, and once when it ends."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """A mapping of bounded size, so that keys from external input cannot exhaust the memory."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 

@@ -3,8 +3,6 @@
 A computation is a generator that yields wherever it may be paused.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Generator

@@ -4,8 +4,6 @@ C libraries write to standard error from any thread, including the event loop's 
 such a write would stall the event loop.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import io
 import os

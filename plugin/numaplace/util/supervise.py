@@ -1,7 +1,5 @@
 """Keeps a task running: a crash is logged and counted, and the task starts again after a back-off."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 

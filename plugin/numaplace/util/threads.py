@@ -4,8 +4,6 @@
 process cannot exit until these threads have finished.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

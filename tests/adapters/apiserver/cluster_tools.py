@@ -1,7 +1,5 @@
 """Helpers for the API client's tests: pods as JSON, fake credentials, and a raw TCP server."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager

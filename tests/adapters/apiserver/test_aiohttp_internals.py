@@ -1,7 +1,5 @@
 """The private attributes of aiohttp that the client uses. Assigning a renamed one would not fail."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import socket

@@ -1,7 +1,5 @@
 """What callers of the API server's client can rely on: which requests are made, and how often."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 from urllib.parse import parse_qs, urlsplit

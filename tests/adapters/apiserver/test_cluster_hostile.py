@@ -1,7 +1,5 @@
 """Servers that are hostile or broken: each costs a bounded number of bytes and seconds."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """configz is read at the kubelet's own port, and the daemon's token goes only to a verified one."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import ssl

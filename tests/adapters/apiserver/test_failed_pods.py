@@ -1,7 +1,5 @@
 """Which pods have failed by themselves, and to which workload they belong."""
 
-from __future__ import annotations
-
 import json
 
 import msgspec

@@ -1,7 +1,5 @@
 """Daemons of other nodes are known by the addresses of their pods."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

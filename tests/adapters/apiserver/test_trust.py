@@ -1,7 +1,5 @@
 """The client trusts the servers that kubectl trusts with the same ``ca.crt``."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """What a configuration may say of devices is what the sources take; the two do not import each other."""
 
-from __future__ import annotations
-
 from numaplace.adapters.host.gpu.table import VENDORS
 from numaplace.adapters.host.source import SOURCES
 from numaplace.adapters.host.vendor_numa import RULES

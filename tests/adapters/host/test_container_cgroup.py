@@ -1,7 +1,5 @@
 """What a container may use, by its cgroup."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

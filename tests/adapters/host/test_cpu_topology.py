@@ -1,7 +1,5 @@
 """The CPUs as the kubelet has them from cAdvisor: what is read, and what its oddities make of it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Whatever a file of the host has in it: a scan ends, and only the device that it belongs to may go."""
 
-from __future__ import annotations
-
 import random
 import re
 import shutil

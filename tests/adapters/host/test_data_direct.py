@@ -1,7 +1,5 @@
 """A NIC with Data Direct has the position of its Data Direct function, as on a GB300."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

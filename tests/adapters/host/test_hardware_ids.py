@@ -1,7 +1,5 @@
 """Which ids name the same hardware under different resources."""
 
-from __future__ import annotations
-
 from numaplace.adapters.host.hardware_ids import by_hardware, cards_of_shares
 
 

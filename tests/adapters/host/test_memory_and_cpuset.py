@@ -1,7 +1,5 @@
 """What sysfs says of NUMA nodes' memory, and of the CPUs that pods may use."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

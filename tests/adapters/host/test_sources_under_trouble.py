@@ -1,7 +1,5 @@
 """A system call may fail for a reason that says nothing of the host: then nothing counts as gone."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable

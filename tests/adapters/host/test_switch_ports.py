@@ -1,7 +1,5 @@
 """Only NVIDIA's sign makes a port one that manages NVSwitches."""
 
-from __future__ import annotations
-
 import pytest
 from doubles.host import FakeHost
 from numaplace.adapters.host.switch_ports import SwitchPorts

@@ -3,8 +3,6 @@
 They run in the test's own event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from pathlib import Path

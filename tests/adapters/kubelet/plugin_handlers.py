@@ -1,7 +1,5 @@
 """Handlers that tests hand to the device-plugin service."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as dp

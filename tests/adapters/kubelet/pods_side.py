@@ -1,7 +1,5 @@
 """Pods as the kubelet's Pods API marshals them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from numaplace.adapters.kubelet.api import pods_pb2 as pb

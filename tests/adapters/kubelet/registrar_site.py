@@ -1,7 +1,5 @@
 """Runs a ``Registrar``, for tests of its registrations with a kubelet."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 

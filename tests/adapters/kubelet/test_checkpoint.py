@@ -1,7 +1,5 @@
 """The device manager's checkpoint, and what is not one."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

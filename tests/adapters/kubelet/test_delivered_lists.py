@@ -1,7 +1,5 @@
 """A writer of the device list can wait until every open stream has sent it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """One inotify instance for all who follow directories."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

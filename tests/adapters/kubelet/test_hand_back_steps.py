@@ -1,7 +1,5 @@
 """Single steps of leaving a plugin, beside sockets that only listen. Registrations are recorded, not sent."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

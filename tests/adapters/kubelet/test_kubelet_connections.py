@@ -1,7 +1,5 @@
 """The kubelet's connections, in this kernel's table of Unix sockets."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

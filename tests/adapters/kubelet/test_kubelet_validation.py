@@ -1,7 +1,5 @@
 """What a kubelet refuses when it starts; ``make e2e`` asks the kubelet's own code the same."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

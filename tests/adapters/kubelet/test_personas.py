@@ -1,7 +1,5 @@
 """The personas of vendors' device plugins behave as the real ones were seen to."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

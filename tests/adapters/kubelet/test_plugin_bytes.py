@@ -3,8 +3,6 @@
 A kubelet may also open streams of lists as often as it likes, read none of them, or be gone in the middle.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import suppress

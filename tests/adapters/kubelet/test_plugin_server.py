@@ -1,7 +1,5 @@
 """A server that leaves a kubelet before 1.37."""
 
-from __future__ import annotations
-
 import asyncio
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb

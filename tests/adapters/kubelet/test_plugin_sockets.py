@@ -1,7 +1,5 @@
 """Plugins are identified by their sockets, and only where that is certain."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import ExitStack
 from pathlib import Path

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 from any_text import any_text
 from effort import examples

@@ -1,7 +1,5 @@
 """When the Pods API is called, and how long a decision waits for it."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Registering, and staying registered."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 

@@ -1,7 +1,5 @@
 """Stopping, and what is left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """Kubelets that are not there, not ready, or no kubelets."""
 
-from __future__ import annotations
-
 import itertools
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Vendors' device plugins that wait in a folder to be asked, as the SR-IOV network device plugin does."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

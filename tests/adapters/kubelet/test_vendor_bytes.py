@@ -1,7 +1,5 @@
 """Any bytes from a vendor's device plugin, for each call: an answer, or an error that names the reason."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lists of vendors' device plugins, made fit for the kubelet."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb

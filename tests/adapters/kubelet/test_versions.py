@@ -1,7 +1,5 @@
 """Which kubelets were tested, and what is said of others."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

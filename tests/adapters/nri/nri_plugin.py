@@ -1,7 +1,5 @@
 """An NRI plugin and an observer that record their calls. The plugin returns preset responses."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Any bytes from the runtime: at most they end one connection, and the next one is served."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """A plugin at a runtime that is as strict as the one in Go."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """Bytes on the wire, against what the runtime in Go has read and written."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Who would have to leave before a request is aligned; the managers have the last word."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import combinations

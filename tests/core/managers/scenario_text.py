@@ -1,7 +1,5 @@
 """Small scenarios of two NUMA nodes, as values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from numaplace.adapters.kubelet.config.reservation import Reservation

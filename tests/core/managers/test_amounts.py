@@ -1,7 +1,5 @@
 """The resources that a pod takes from NUMA nodes."""
 
-from __future__ import annotations
-
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
 

@@ -1,7 +1,5 @@
 """Topology hints of devices: upstream's rows, and that they depend on numbers only."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The device manager across containers, pods, plugin losses and restarts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """The kubelet's steps for one resource of one container: numbered cases as data, and what always holds."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from pathlib import Path

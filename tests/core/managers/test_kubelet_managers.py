@@ -1,7 +1,5 @@
 """What stays of pods in the managers: after a refusal, after init containers, after the pod's end."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.managers.admission import Scope
 from numaplace.core.model.names import CPU, MEMORY, ResourceName

@@ -1,7 +1,5 @@
 """Scopes, the order of the managers, and what becomes of their errors."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.managers.admission import NO_AFFINITY, Scope, admit
 from numaplace.core.model.names import CPU, MEMORY, ResourceName

@@ -1,7 +1,5 @@
 """What a resource is, by its name, ids, socket and PCI functions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

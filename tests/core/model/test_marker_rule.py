@@ -1,7 +1,5 @@
 """The containers that get the marker, and the plugins that a pod's admission depends on."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.marker import needed_plugins, needs_marker
 from numaplace.core.model.names import CPU, MARKER, MEMORY

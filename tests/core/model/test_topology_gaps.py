@@ -1,7 +1,5 @@
 """Sockets break the ties of NUMA distances, and never overrule a distance."""
 
-from __future__ import annotations
-
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.numa import average_distance
 

@@ -1,7 +1,5 @@
 """A node on which numaplace allocates CPUs and memory, and pods for it."""
 
-from __future__ import annotations
-
 from numaplace.core.managers.cpu.topology import CpuDetail, CpuTopology
 from numaplace.core.managers.memory.machine import machine_memory
 from numaplace.core.model.device import Device

@@ -1,7 +1,5 @@
 """The allocator on machines with restrictions, and with NUMA nodes that lack CPUs or memory."""
 
-from __future__ import annotations
-
 import pytest
 from allocation_node import GI, allocator, pod
 from numaplace.core.managers.cpu.bits import cpu_list

@@ -1,7 +1,5 @@
 """Which CPUs a container with devices gets, and when it gets none."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which containers an update could deprive of their GPUs, and which device nodes prevent that."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.adapters.nri.values import ANY, GpuRequest
 from numaplace.core.pinning.gpu_access import AT_RISK, SAFE, NvidiaDriver, gpu_access

@@ -1,7 +1,5 @@
 """With ``isolcpus``, only containers that are likely to pin their threads get the isolated CPUs first."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

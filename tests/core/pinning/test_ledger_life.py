@@ -1,7 +1,5 @@
 """The ledger over the life of containers: created, resized, ended, restored."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from functools import reduce

@@ -1,7 +1,5 @@
 """A pod is planned again at each call, with the devices that it holds by then."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Plans of pods: all that a container requests is decided at once, and nothing is refused by default."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from unittest.mock import Mock

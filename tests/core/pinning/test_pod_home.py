@@ -1,7 +1,5 @@
 """The NUMA nodes that a pod's containers and devices have to share."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Makes decisions on a machine of ``servers``, with GPUs such as ``G1`` and VFs such as ``N2.0``."""
 
-from __future__ import annotations
-
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import Chooser, Strategy
 from numaplace.core.model.pci import DeviceKind

@@ -1,7 +1,5 @@
 """A vendor's GPUs are chosen once for a container, although its NICs are requested first."""
 
-from __future__ import annotations
-
 from numaplace.core.model.device import Device
 from numaplace.core.model.names import Chooser
 from numaplace.core.model.pod import Container, Pod

@@ -1,7 +1,5 @@
 """The bridges that are learned from a model of NVIDIA's plugin."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.placement.bridges import learn_bridges
 from numaplace.simulate.plugins.nvidia import best_linked

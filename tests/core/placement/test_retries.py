@@ -1,7 +1,5 @@
 """A retry escapes a broken device, and no pod is placed worse for it."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The estimate counts the combinations that the ported managers' hints really have."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import pytest

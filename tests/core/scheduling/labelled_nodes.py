@@ -1,7 +1,5 @@
 """Nodes and pods for the tests of the fit labels."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from numaplace.core.model.device import Device

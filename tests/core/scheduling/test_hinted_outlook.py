@@ -1,7 +1,5 @@
 """Under ``best-effort``, the kubelet's hints decide whether a pod waits."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

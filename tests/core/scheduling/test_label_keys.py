@@ -1,7 +1,5 @@
 """Labels without values rank nodes by the rule of docs/internals/scheduling.md, and stay few."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """A pod waits only for an alignment that the node can deliver."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

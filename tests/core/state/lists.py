@@ -1,7 +1,5 @@
 """Builds the ``ListChange`` values of consecutive PodResources List responses."""
 
-from __future__ import annotations
-
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.state.list_change import ListChange

@@ -1,7 +1,5 @@
 """Which pods the kubelet may be about to admit, by the API server's word and the Lists."""
 
-from __future__ import annotations
-
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.pod import Pod, PodUid
 from numaplace.core.model.podresources import Allocatable, PodUse

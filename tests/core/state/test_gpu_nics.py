@@ -1,7 +1,5 @@
 """GPUs without a near NIC, GPUs that share a port, and containers that are rightly spread."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.device import Device
 from numaplace.core.model.located import locate

@@ -1,7 +1,5 @@
 """Only a pod that gains devices without a grant shows that the kubelet calls another plugin."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.device import Device
 from numaplace.core.model.observation import Observation

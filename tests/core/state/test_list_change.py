@@ -1,7 +1,5 @@
 """What one List changes, whatever objects it comes in."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which containers are on more NUMA nodes than they need."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.names import MEMORY, DeviceId, ResourceName
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, MemoryBlock, PodUse

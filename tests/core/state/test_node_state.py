@@ -1,7 +1,5 @@
 """One value for all that is known of the node."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

@@ -1,7 +1,5 @@
 """A device in the checkpoint is free only if no pod of the kubelet can hold it."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The unpinned memory that does not fit on a set of NUMA nodes."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.names import MEMORY
 from numaplace.core.state.unpinned_memory import remote_bytes

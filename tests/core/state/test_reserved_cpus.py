@@ -1,7 +1,5 @@
 """Containers that PodResources lists with reserved CPUs, as StarlingX's kubelet does."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.observation import Observation
 from numaplace.core.model.podresources import Allocatable, ContainerUse, PodUse

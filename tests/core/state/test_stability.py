@@ -1,7 +1,5 @@
 """Which pods may still be under admission."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from core.state.lists import then

@@ -1,7 +1,5 @@
 """Ended pods in the List of a kubelet before 1.34."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, MemoryBlock, PodUse
 from numaplace.core.state.ended_pods import EndedPods, Phases

@@ -1,7 +1,5 @@
 """What the kubelet has written down and List does not show."""
 
-from __future__ import annotations
-
 from core.state.lists import then
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
 from numaplace.core.state.list_change import ListChange

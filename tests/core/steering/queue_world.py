@@ -5,8 +5,6 @@ history decides how late watch events, Lists, device lists and calls arrive. The
 produces the device lists.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """A machine of ported managers whose pods have init containers, and specs that the daemon would know."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The circuit breaker."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 from numaplace.daemon.features.steering.suspension import CircuitBreaker

@@ -1,7 +1,5 @@
 """The managers build their preferred hints before the others. Both must describe the same state."""
 
-from __future__ import annotations
-
 from never_worse import case
 from numaplace.core.topology_manager.hint import LazyHints
 

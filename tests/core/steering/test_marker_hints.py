@@ -1,7 +1,5 @@
 """A turn's marker never multiplies the kubelet's work: counted with the port of its device hints."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Generated histories of the queue of turns. ``queue_world`` has the properties; seeded faults break them."""
 
-from __future__ import annotations
-
 import inspect
 import random
 import types

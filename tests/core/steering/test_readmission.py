@@ -1,7 +1,5 @@
 """A kubelet that restarts admits its running pods again, by what is published of their devices then."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from effort import examples

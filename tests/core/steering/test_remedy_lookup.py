@@ -1,7 +1,5 @@
 """The remedy that fits a reason's code, a pod's refusal, or a missing marker."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

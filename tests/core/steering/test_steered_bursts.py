@@ -1,7 +1,5 @@
 """Bursts of pods of which each is planned on the predicted state after the one before."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Steering leads a retry away from a failed VF's port, and spreads the other pods of a burst."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from numaplace.core.model.device import Device

@@ -1,7 +1,5 @@
 """Where nothing may be withheld, nothing is, and the decision says why in data and in words."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

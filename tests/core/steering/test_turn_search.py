@@ -1,7 +1,5 @@
 """A turn's plan: the search's shortcut changes no result, and a caller can end the plan early."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from itertools import combinations, count

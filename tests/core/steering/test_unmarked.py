@@ -1,7 +1,5 @@
 """A pod needs the marker if the kubelet places enough of it, and if the marker could steer it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Before the score, steering wants room for unpinned memory, and then devices that are not doubtful."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The verdict for a whole pod, on two NUMA nodes of 8 VFs of which the second is full."""
 
-from __future__ import annotations
-
 import pytest
 from numaplace.core.managers.cpu.policy import NoneCpuPolicy
 from numaplace.core.managers.memory.policies import NoneMemoryPolicy

@@ -1,7 +1,5 @@
 """Reads the Topology Manager's cases, and converts their short forms into hints, options and topologies."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The reference for the merge: kubelet 1.37's, which tries every combination of one hint per resource."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 

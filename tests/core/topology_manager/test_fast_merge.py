@@ -1,7 +1,5 @@
 """The merge against the plain one: equal in everything, whatever the hints."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What must hold for any hints: agreement with the kubelet's rules, determinism, and what scores may do."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

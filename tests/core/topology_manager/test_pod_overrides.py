@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 from numaplace.core.model.names import Strategy
 from numaplace.core.model.pod import PodOverride

@@ -1,7 +1,5 @@
 """The containers that an Allocate call may be for."""
 
-from __future__ import annotations
-
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.model.podresources import ContainerUse, DeviceBlock, PodUse
 from numaplace.core.variables.recipient import possible_recipients

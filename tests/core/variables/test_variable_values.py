@@ -1,7 +1,5 @@
 """The variables for given GPUs and NICs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@ A choice is *better* if it has a lower cost in links, near NICs, NUMA nodes or s
 none. Each exception names the page that states it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Draws a node and its pods from a seed, and writes the node's hardware into a fake host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from math import ceil

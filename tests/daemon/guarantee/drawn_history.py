@@ -1,7 +1,5 @@
 """Creates and deletes drawn pods on a node, follows the commands' advice, and has each outcome judged."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from itertools import combinations, count

@@ -1,7 +1,5 @@
 """A generated node and its pods as plain values. The judge knows nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 Each check yields a sentence for each fault. Each exception names the page that states it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations, islice

@@ -1,7 +1,5 @@
 """The same kubelet without numaplace: a copy of the emulator's managers that calls the stand-ins directly."""
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 A *stand-in* describes a vendor's device plugin: its resource names, socket, device ids and preference.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

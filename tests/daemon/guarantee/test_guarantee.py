@@ -9,8 +9,6 @@ A seed fixes everything, including the kubelet's random order. NUMAPLACE_TEST_SE
 and NUMAPLACE_TEST_FIRST_SEED=1000 others. A failure prints the command that repeats it.
 """
 
-from __future__ import annotations
-
 import os
 
 import drawn_cases

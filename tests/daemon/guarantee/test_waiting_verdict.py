@@ -4,8 +4,6 @@ Each drawn pod gets a verdict, and is then admitted whatever that says. A pod th
 must be aligned. A pod that it would hold must be split now, and aligned once the node is empty.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import chain, product

@@ -3,8 +3,6 @@
 ``test_assess_round_trip`` also compares the placement with the estimate.
 """
 
-from __future__ import annotations
-
 import pytest
 from daemon_site import GPU
 from described_node import described_node

@@ -1,7 +1,5 @@
 """``doctor`` and ``report`` on a daemon whose pods have missed the goal ``spread``."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -4,8 +4,6 @@ A remedy that can harm pods names its price, and comes after the harmless ones. 
 the change that the remedy makes, and from the pods that the changed kubelet rejects.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

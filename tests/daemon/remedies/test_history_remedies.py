@@ -3,8 +3,6 @@
 A restart alone removes such a finding, so each test repeats the fault on the node that has the remedy.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

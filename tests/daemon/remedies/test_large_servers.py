@@ -1,7 +1,5 @@
 """``doctor`` and ``assess`` on servers with more than 8 NUMA nodes."""
 
-from __future__ import annotations
-
 import pytest
 from daemon_site import GPU
 from described_node import described_node

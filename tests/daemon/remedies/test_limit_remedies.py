@@ -1,7 +1,5 @@
 """Remedies for the findings of ``doctor`` about input beyond the daemon's limits."""
 
-from __future__ import annotations
-
 from cluster_site import NODE
 from described_node import assert_remedied, described_node
 from dra_objects import NUMA, entry, resource_slice

@@ -1,7 +1,5 @@
 """``doctor``, ``nodes`` and ``assess`` name the pods without the marker, whatever the daemon has seen."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A node on which PodResources lists the reserved CPUs for platform pods, as on StarlingX."""
 
-from __future__ import annotations
-
 import pytest
 from daemon_site import GPU
 from described_node import described_node

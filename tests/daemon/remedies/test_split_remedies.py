@@ -1,7 +1,5 @@
 """Following the advice of ``report`` or of the Event ``NUMASplit`` aligns the new pod."""
 
-from __future__ import annotations
-
 import json
 import platform
 

@@ -1,7 +1,5 @@
 """``doctor``, ``nodes`` and ``assess`` report exactly the reasons for not steering that have a remedy."""
 
-from __future__ import annotations
-
 import pytest
 from daemon_site import GPU, SOURCES, until
 from described_node import described_node

@@ -1,7 +1,5 @@
 """A node whose plugin lists a device for each MiB of a GPU."""
 
-from __future__ import annotations
-
 from daemon_site import until
 from described_node import described_node
 from numaplace.adapters.kubelet.podresources import convert

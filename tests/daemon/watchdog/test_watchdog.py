@@ -1,7 +1,5 @@
 """The real daemon and its watchdog: as a plain process, and as PID 1 of a PID namespace (a container)."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Which sequences of heartbeats and silent intervals make the watchdog kill the daemon."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

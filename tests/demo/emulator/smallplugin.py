@@ -1,7 +1,5 @@
 """A small device plugin for tests of the emulator. Tests set its responses, and it records the requests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What plugins are asked, and what pods get."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from pathlib import Path

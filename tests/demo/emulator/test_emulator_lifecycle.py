@@ -1,7 +1,5 @@
 """A start that is cancelled leaves nothing running."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from itertools import count

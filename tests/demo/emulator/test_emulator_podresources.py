@@ -1,7 +1,5 @@
 """What the PodResources API of the emulator shows, and how it misbehaves on request."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Plugins come, publish, go and come back."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

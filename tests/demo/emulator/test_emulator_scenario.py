@@ -1,7 +1,5 @@
 """``simulate --from-node``: a node's scenario begins as the node is."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -17,8 +17,6 @@ Everything is written below one directory::
 Device nodes are plain files: sources test their existence only.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Files, directories and links of a fake host, named relative to its root."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the GPU vendors' kernel drivers show on a fake host."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ The *pod fingerprint* is a hash of the node's pods, and is published in the node
 for. The scheduler counts every pod that has begun to run and still exists, even if the pod has terminated.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from numaplace.adapters.apiserver.objects import KnownPod

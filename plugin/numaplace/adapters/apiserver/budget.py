@@ -8,8 +8,6 @@ the API server, the new objects have a budget of their own. They do not compete 
 will replace.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable
 from enum import Enum, auto

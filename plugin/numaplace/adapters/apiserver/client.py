@@ -10,8 +10,6 @@ Loops sleep through that time instead (``util.pacing.Retries``). Other paths are
 sends the header for one resource whose cache is starting, or for one namespace that has too many Events.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import sys

@@ -5,8 +5,6 @@ in bytes, and the caller sets the timeouts. Importing aiohttp takes 8 MiB, so im
 function that needs it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import select
 import socket

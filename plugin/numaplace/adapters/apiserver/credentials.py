@@ -5,8 +5,6 @@ only when the credentials are first used. ``~/.kube/config`` is never read, so t
 on a laptop does not call the user's cluster.
 """
 
-from __future__ import annotations
-
 import copy
 import os
 import time

@@ -1,7 +1,5 @@
 """Decodes JSON from the API server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

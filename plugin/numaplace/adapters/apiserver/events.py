@@ -1,7 +1,5 @@
 """Builds core/v1 Events about pods, which ``kubectl describe pod`` and ``kubectl get events`` show."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from datetime import UTC, datetime

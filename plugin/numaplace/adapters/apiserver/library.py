@@ -4,8 +4,6 @@ No other module imports that package, and its model classes are not used. Import
 and 0.4 s, so ``adapters.apiserver.client`` imports this module in a thread, at the first request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Mapping

@@ -1,7 +1,5 @@
 """Lists a node's pods once, without a watch, for commands that exit afterwards."""
 
-from __future__ import annotations
-
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.pods import PodStore
 from numaplace.adapters.apiserver.watch import Lister, Selection

@@ -1,7 +1,5 @@
 """Reads and changes the labels of a Node. Needs ``get`` and ``patch`` on ``nodes``; raises ``PeerError``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import quote
 

@@ -6,8 +6,6 @@ back-off, and dropped when it is too old. Little is lost then, because the daemo
 information.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ daemon normally recognizes the gate by its IP address (``adapters.apiserver.peer
 does not work, because an overlay network can hide the address of the gate's node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import math

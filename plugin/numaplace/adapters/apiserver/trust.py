@@ -4,8 +4,6 @@ A cluster's certificates are tested only with Go's ``crypto/x509``, whose rules 
 docs/security.md lists the differences that remain.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections import Counter
 

@@ -16,8 +16,6 @@
   connections, often after 50 or 60 seconds. If the server is really gone, the next attempt reports that.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

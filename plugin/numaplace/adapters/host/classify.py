@@ -3,8 +3,6 @@
 The daemon and the command ``numaplace doctor`` both use this module, so that they get the same results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 

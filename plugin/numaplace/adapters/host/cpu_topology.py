@@ -6,8 +6,6 @@ their quirks. To predict the kubelet's decisions, numaplace needs the kubelet's 
 where that view is wrong.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ On cgroup v1, a container does not start if its cpuset has a CPU or a NUMA node 
 lacks.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

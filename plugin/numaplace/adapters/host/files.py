@@ -8,8 +8,6 @@ tell a missing file from an unreadable one. ``noting_reads`` records the reads, 
 later whether anything that it read has changed.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Hashable, Iterator

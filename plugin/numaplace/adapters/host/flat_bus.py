@@ -6,8 +6,6 @@ distances. The PCIe root ports tell these two cases apart. On a real machine, a 
 port. A hypervisor shows either no root port (Hyper-V, EC2) or an emulated root port.
 """
 
-from __future__ import annotations
-
 from numaplace.adapters.host.files import read_text
 from numaplace.adapters.host.pci import PCI_DEVICES
 from numaplace.adapters.host.places import topology_file_problems
@@ -37,9 +35,7 @@ def is_flat(roots: HostRoots, located: LocatedResources) -> bool:
 
 
 def _sites(located: LocatedResources, kind: DeviceKind) -> set[Site]:
-    return {
-        site for resource in located.values() if resource.kind is kind for site in resource.sites.values()
-    }
+    return {*resource.sites.values() for resource in located.values() if resource.kind is kind}
 
 
 def has_real_root_port(roots: HostRoots, site: Site) -> bool:

@@ -7,8 +7,6 @@ A *hardware id* means the same under every resource: it is a PCI address or a GP
 comparable between plugins. Another plugin's device ``0`` need not be numaplace's device ``0``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterable, Mapping
 

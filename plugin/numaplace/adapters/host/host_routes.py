@@ -6,8 +6,6 @@ This follows ``HasDefaultRoute`` of the SR-IOV network device plugin. That funct
 device, while this module also finds the devices below bonds, bridges, VLANs and Open vSwitch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 

@@ -7,8 +7,6 @@ A device that is allocated to a pod is kept even if the scans miss it. Its netwo
 may have moved into the pod's network namespace (k8snetworkplumbingwg/sriov-network-device-plugin#565).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -61,7 +59,7 @@ class Inventory:
     """The devices that one resource offers. It is immutable: ``update`` returns the next inventory."""
 
     rules: Hysteresis = field(default_factory=Hysteresis)
-    tracked: Mapping[DeviceId, Tracked] = field(default_factory=dict)
+    tracked: Mapping[DeviceId, Tracked] = frozendict()
     left_out: tuple[LeftOut, ...] = ()
     named_without_topology: frozenset[DeviceId] = frozenset()
 

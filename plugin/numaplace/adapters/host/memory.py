@@ -1,7 +1,5 @@
 """The memory of each NUMA node, from ``/sys/devices/system/node``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Checks a device's NUMA nodes against those of the host, before the device is published."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -7,8 +7,6 @@ r"""Reads the file in which a user gives the NUMA nodes of each device id.
     "\x00": 1              # YAML's escapes, for ids with unprintable characters
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

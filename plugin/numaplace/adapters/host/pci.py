@@ -1,7 +1,5 @@
 """Reads the attributes of PCI functions from sysfs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Where the host's file systems are mounted, as seen by this process."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The interface of a *device source*, which finds the devices of one resource by scanning the host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -3,8 +3,6 @@
 A *device source* finds one resource's devices on the host (``scan.Source``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

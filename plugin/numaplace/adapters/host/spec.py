@@ -3,8 +3,6 @@
 A *device source* finds one resource's devices on the host (``scan.Source``).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -6,8 +6,6 @@ in the Vital Product Data (VPD). The field may be present on only two of the car
 match counts for the whole card. If the VPD cannot be read, the port counts as a NIC.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from numaplace.adapters.host.files import exists, names_in, read_text

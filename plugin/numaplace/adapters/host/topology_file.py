@@ -5,8 +5,6 @@ the machine's real tree. It has nested ``pci`` elements below each ``cpu`` eleme
 contains others is a switch. The format is defined by NCCL's ``src/graph/xml.cc``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path

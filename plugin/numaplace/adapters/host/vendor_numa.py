@@ -6,8 +6,6 @@ Nothing is guessed: a device is left out of the result if its id does not resolv
 not exist on this host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Protocol

@@ -5,8 +5,6 @@ Read only the VPD of known devices, because that makes some firmware hang. The k
 without any capability (``vpd_read`` in ``drivers/pci/vpd.c``).
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 MELLANOX = "0x15b3"

@@ -7,8 +7,6 @@ The client reconnects when a restarted kubelet replaces the socket file. Left al
 connection to a process that no longer owns the path, or would wait until its back-off has passed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Generator, Mapping
 

@@ -12,8 +12,6 @@
   machine. If the peer exits meanwhile, the attempt fails at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Coroutine

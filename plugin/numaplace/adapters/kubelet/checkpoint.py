@@ -5,8 +5,6 @@ internal file of the kubelet (``cm/devicemanager/checkpoint``), beside the devic
 not have the expected format, its content is treated as unknown.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping
 from functools import partial

@@ -14,8 +14,6 @@ its own network::
 Other clients in that namespace have such rows too. All functions here block.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

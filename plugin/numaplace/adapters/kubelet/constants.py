@@ -1,7 +1,5 @@
 """Constants of the device plugin API (``deviceplugin/v1beta1/constants.go``), and numaplace's own names."""
 
-from __future__ import annotations
-
 VERSION = "v1beta1"
 HEALTHY = "Healthy"
 UNHEALTHY = "Unhealthy"

@@ -5,8 +5,6 @@ A notification is only a hint. inotify may have reached its limits (``fs.inotify
 therefore also scan their directories periodically, so that late, repeated or lost events do no harm.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

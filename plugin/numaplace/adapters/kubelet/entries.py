@@ -4,8 +4,6 @@ An empty nested message takes two bytes on the wire, but about a hundred bytes o
 The fields of a large message are therefore counted before it is parsed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import cast

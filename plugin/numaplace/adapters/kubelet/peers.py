@@ -1,7 +1,5 @@
 """Checks the strings that device plugins send, and creates directories that only their owner can use."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Wakes any number of waiting tasks on the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

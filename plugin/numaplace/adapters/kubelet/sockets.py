@@ -1,7 +1,5 @@
 """Identifies Unix socket files and the processes that listen at them, and names numaplace's own sockets."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import socket

@@ -4,8 +4,6 @@
 that defines ``TESTED``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from functools import cache

@@ -5,8 +5,6 @@ after the runtime's timeout (2 s by default), the runtime closes the connection.
 responds in time. If the plugin fails or is too slow, the response requests no change.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Generator
 

@@ -4,8 +4,6 @@ The header has the data's length and the call's id (32 bits each), then a type a
 numbers are big-endian.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from dataclasses import dataclass

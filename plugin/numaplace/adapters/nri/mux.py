@@ -8,8 +8,6 @@ in the runtime fails unless it consumes a whole frame. A writer must therefore s
 match the runtime's reads (``messages.Message.payloads``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from collections.abc import Callable, Mapping

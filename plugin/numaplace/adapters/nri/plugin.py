@@ -1,7 +1,5 @@
 """The interfaces that an NRI plugin implements, and the identity with which it registers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Registers a plugin with the container runtime, and serves the runtime's calls on that connection."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager

@@ -8,8 +8,6 @@ containerd can lose an update in two ways, and reports no error for either:
   read already (``updateContainerResources``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence

@@ -4,8 +4,6 @@ ttrpc is containerd's lightweight variant of gRPC, and has the same status codes
 cancels a call, so a response that arrives after its caller has given up is dropped.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """``numaplace config convert FILE``: converts the SR-IOV device plugin's configuration to numaplace's."""
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from pathlib import Path
 

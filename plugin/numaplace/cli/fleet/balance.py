@@ -1,7 +1,5 @@
 """The part of ``report`` with each node's balance under the goal ``spread`` (``simulate.rebalancing``)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace

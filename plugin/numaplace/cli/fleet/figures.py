@@ -7,8 +7,6 @@ There are three totals:
 - The *split* containers, which are on more NUMA nodes than they need.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -3,8 +3,6 @@
 It also names the features that are enabled but do not work on a node.
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any

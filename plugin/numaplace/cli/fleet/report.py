@@ -5,8 +5,6 @@ the pods to evict so that it could be aligned. The report also shows the GPUs wh
 with another GPU (``core.state.gpu_nics``), and the nodes' balance (``balance``).
 """
 
-from __future__ import annotations
-
 import math
 import time
 from argparse import ArgumentParser

@@ -5,8 +5,6 @@ whether numaplace packs devices onto few NUMA nodes or spreads them. A container
 NUMA nodes than it needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.api.state import State

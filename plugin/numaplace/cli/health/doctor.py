@@ -1,7 +1,5 @@
 """``numaplace doctor``: reports this node's problems, each with its evidence and a remedy."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

@@ -1,7 +1,5 @@
 """Renders the findings of ``numaplace doctor`` as a JSON document and as text, without any I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -72,7 +70,7 @@ def _daemons_keys(findings: Sequence[Finding]) -> list[str]:
     known |= {key.partition(".")[0] for key in known}
     # A key within braces or brackets is part of another key's value.
     texts = (re.sub(r"(?<=[\[{])[^`;]*[\]}]", "", one.advice) for one in findings)
-    return sorted({key for text in texts for key in _KEY.findall(text)} & (known - _ALSO_THE_CHARTS))
+    return sorted({*_KEY.findall(text) for text in texts} & (known - _ALSO_THE_CHARTS))
 
 
 def _lines(finding: Finding, *, colour: bool) -> Iterator[str]:

@@ -1,7 +1,5 @@
 """``numaplace inspect``: what is allocated on which NUMA node, read live from the kubelet."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from argparse import ArgumentParser, ArgumentTypeError, Namespace, _ArgumentGroup

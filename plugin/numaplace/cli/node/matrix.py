@@ -3,8 +3,6 @@
 A *level* is the distance between two devices, as in ``nvidia-smi topo -m`` (``core.model.pci.Level``).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Other commands, such as ``nodes`` and ``fit``, read these lines through their option ``--daemons``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from argparse import ArgumentParser

@@ -1,7 +1,5 @@
 """``numaplace topology``: which GPUs and NICs are near each other on the PCI bus."""
 
-from __future__ import annotations
-
 import asyncio
 from argparse import ArgumentParser
 from collections.abc import Iterator, Sequence

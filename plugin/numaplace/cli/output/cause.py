@@ -1,7 +1,5 @@
 """Renders why a pod is rejected and what would help, as text and as JSON, for ``explain`` and ``fit``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

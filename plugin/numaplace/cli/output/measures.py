@@ -4,8 +4,6 @@ The *measures* say how well a node's pods are placed, for example how many conta
 they need. ``core.state.measures`` defines them.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -38,7 +36,7 @@ def measures_table(rows: Mapping[str, Measures], *, colour: bool, turned: bool =
 
     If ``turned`` is set, the table is transposed, so that each measure gets a row.
     """
-    resources = sorted({name for measures in rows.values() for name in measures.imbalance})
+    resources = sorted({*measures.imbalance for measures in rows.values()})
     paired = any(measures.gpus for measures in rows.values())
     headings = (
         "SETTING",

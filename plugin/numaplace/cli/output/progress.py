@@ -1,7 +1,5 @@
 """A progress bar on standard error. It is drawn only on a terminal, and is erased at the end."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Draws NUMA nodes in ASCII. Each device or exclusive CPU is one *slot*, shown as the letter of its pod."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from string import ascii_lowercase, ascii_uppercase

@@ -3,8 +3,6 @@
 This saves memory, because a command may run in a daemon's container and share its memory limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

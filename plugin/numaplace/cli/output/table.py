@@ -1,7 +1,5 @@
 """Renders tables with aligned columns, and with bold headings if colour is on."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence

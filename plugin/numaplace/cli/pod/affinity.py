@@ -4,8 +4,6 @@ The affinity depends on the chart's value ``goal``, which is ``pack`` or ``sprea
 ``core.scheduling.affinity`` describes the affinity's terms.
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The counts come from the ResourceClaimTemplates in the workload's own manifest file.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The pod is either part of a simulated scenario, or comes from a manifest and is checked against live nodes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

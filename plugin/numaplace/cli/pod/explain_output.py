@@ -4,8 +4,6 @@ A *decision* is the Topology Manager's choice of NUMA nodes for one container, o
 is a set of NUMA nodes. ``core.steering`` explains steering and withheld topology.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 
@@ -173,7 +171,7 @@ def _placement_texts(explanation: Explanation, *, colour: bool) -> Iterator[str]
             lines = [
                 f"Container {container.name}, {resource}: the kubelet requests the plugin's preferred devices"
             ]
-            names = sorted({name for one in placement.choice.candidates for name in one.scores})
+            names = sorted({*one.scores for one in placement.choice.candidates})
             rows = [["", *(f"weight {weights.of(name)}" for name in names), "", ""]] if names else []
             for one in placement.choice.candidates:
                 outcome = "chosen" if one.mask == placement.choice.mask else NOTHING

@@ -1,7 +1,5 @@
 """Reads the manifest that a command's ``-f`` names."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from numaplace.config.yamlfile.document import read_text

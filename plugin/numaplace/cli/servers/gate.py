@@ -8,8 +8,6 @@ The gate can *deny* a pod's binding, for example if the kubelet would reject the
 Pending, and the scheduler tries again (``gate.denials``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import signal

@@ -3,8 +3,6 @@
 The *goals* are ``pack``, which fills one NUMA node first, and ``spread``, which balances the NUMA nodes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import sys

@@ -4,8 +4,6 @@ A *goal* is the chart's name for a placement strategy: ``pack`` fills one NUMA n
 balances the NUMA nodes. A *split* pod has devices on several NUMA nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import product
 from typing import Any

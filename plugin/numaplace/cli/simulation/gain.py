@@ -5,8 +5,6 @@ The *goal* is the chart's value ``goal``, which is ``pack`` or ``spread``.
 A *split* container uses more NUMA nodes than it needs (``core.state.misaligned``).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -112,10 +110,9 @@ def _remote_nic_note(machine: Machine, found: Sequence[Compared]) -> str:
     for located in machine.located.values():
         sites[located.kind].update(located.sites.values())
     nodes = {
-        node
+        *nodes_of_site(gpu)
         for gpu in sites[DeviceKind.GPU]
         if all(level_between(gpu, nic) is Level.SYS for nic in sites[DeviceKind.NIC])
-        for node in nodes_of_site(gpu)
     }
     if not nodes or not any(one.measures.gpus for one in found):
         return ""

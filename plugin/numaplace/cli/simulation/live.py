@@ -1,7 +1,5 @@
 """``numaplace simulate --from-node``: writes a scenario that begins with this node's present state."""
 
-from __future__ import annotations
-
 import asyncio
 from argparse import Namespace
 from collections.abc import Mapping

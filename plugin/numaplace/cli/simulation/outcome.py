@@ -1,7 +1,5 @@
 """Renders the results of a simulated run as tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from numaplace.cli.output.table import NOTHING, YELLOW, amount, paint, render_table, sizes, table_with_details
@@ -183,7 +181,7 @@ def node_table(node: Sequence[NodeUse], *, colour: bool = False) -> str:
     """
     headings = ("RESOURCE", "NUMA", "ALLOCATABLE", "ALLOCATED", "FREE", "SCORE")
     rows = []
-    resources = sorted({resource for one in node for resource in one.allocatable})
+    resources = sorted({*one.allocatable for one in node})
     if not resources:
         return f"NUMA nodes {ranges(one.id for one in node)}; no resource manager has allocatable resources."
     for resource in resources:

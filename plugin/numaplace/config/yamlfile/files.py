@@ -1,7 +1,5 @@
 """Reads files that users or other programs name, with a size limit and without blocking on a pipe."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

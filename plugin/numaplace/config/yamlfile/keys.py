@@ -1,7 +1,5 @@
 """Reads the keys of one YAML mapping, collects all problems, and rejects unknown keys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 

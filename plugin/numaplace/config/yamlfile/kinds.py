@@ -4,8 +4,6 @@ A parser always receives text, even if the value comes from the YAML file (see t
 flag, an environment variable and the file accept the same spellings.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

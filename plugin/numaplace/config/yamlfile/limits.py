@@ -3,8 +3,6 @@
 Deep nesting can crash the parser, and aliases can expand a few bytes to gigabytes.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import yaml

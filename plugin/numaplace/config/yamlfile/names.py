@@ -1,7 +1,5 @@
 """Parsers for names and ids: resources, devices, NUMA nodes, CPU lists, PFs and listen addresses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

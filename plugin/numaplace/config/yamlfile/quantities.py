@@ -1,7 +1,5 @@
 """Parsers for amounts: durations, and Kubernetes quantities of CPU, memory and devices."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 

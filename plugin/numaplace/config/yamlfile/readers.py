@@ -1,7 +1,5 @@
 """Readers, each of which converts a YAML node to the value of one setting."""
 
-from __future__ import annotations
-
 import difflib
 import json
 from collections.abc import Iterable, Mapping

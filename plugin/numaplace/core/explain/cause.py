@@ -8,11 +8,9 @@ propose changes by counting free resources. A change is advised only if the mode
 A *mask* is a set of NUMA nodes, with one bit for each.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import combinations, islice
 from math import comb
 
@@ -72,8 +70,8 @@ class KnownNode:
 
     model: KubeletModel
     view: NodeView
-    requests: Mapping[PodKey, Amounts] = field(default_factory=dict)
-    allocatable: Amounts = field(default_factory=dict)
+    requests: Mapping[PodKey, Amounts] = frozendict()
+    allocatable: Amounts = frozendict()
     hidden: bool = False
 
     @classmethod
@@ -167,12 +165,12 @@ class Cause:
     pod: Pod
     prediction: PodPrediction | None = None
     unknown: str = ""
-    shared: Mapping[str, str] = field(default_factory=dict)
+    shared: Mapping[str, str] = frozendict()
     doubts: tuple[str, ...] = ()
     tie: MemoryTie | None = None
     resize: tuple[NewAmount, ...] = ()
     without_init: tuple[str, ...] = ()
-    evict: Mapping[PodKey, Amounts] = field(default_factory=dict)
+    evict: Mapping[PodKey, Amounts] = frozendict()
     policy: PolicyName | None = None
     policy_stalls: bool = False
     pod_scope: bool = False

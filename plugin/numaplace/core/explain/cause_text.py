@@ -3,8 +3,6 @@
 If a function is called with ``private``, its text names only pods in the explained pod's own namespace.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 

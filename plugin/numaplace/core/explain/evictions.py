@@ -4,8 +4,6 @@ This module only counts free resources. The caller checks each proposal in the m
 (``core.prediction``).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

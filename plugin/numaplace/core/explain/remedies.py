@@ -1,7 +1,5 @@
 """The advice that several commands and Events give if a container uses more NUMA nodes than it needs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from numaplace.core.model.names import MARKER, ResourceName

@@ -4,8 +4,6 @@ This module only counts free resources. The module ``cause`` checks each proposa
 (``core.prediction``). A *mask* is a set of NUMA nodes, with one bit for each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Such a device becomes free only when all of its users are gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

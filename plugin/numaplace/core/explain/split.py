@@ -8,8 +8,6 @@ That state also includes pods that arrived just after the container. The sentenc
 present state, and not the state at the admission.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 from itertools import combinations

@@ -7,8 +7,6 @@ node 1 is empty, but the next container with a GPU and two CPUs is *split* over 
 CPU manager fills NUMA node 0 first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ them: devices, CPUs, memory.
 Feature gate ``PodLevelResourceManagers`` (alpha, off by default in 1.37) is assumed to be off.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -102,7 +100,7 @@ class Outcome:
     reason: str = ""
     message: str = ""
     decisions: tuple[Decision, ...] = ()
-    affinities: Mapping[str, Hint] = field(default_factory=dict)
+    affinities: Mapping[str, Hint] = frozendict()
     error: AllocationError | None = field(default=None, compare=False)
 
 

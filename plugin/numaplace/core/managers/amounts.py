@@ -1,7 +1,5 @@
 """The resources that the kubelet's managers allocate from NUMA nodes for a pod or a container."""
 
-from __future__ import annotations
-
 from numaplace.core.managers.cpu.static import exclusive_cpus, pod_exclusive_cpus
 from numaplace.core.managers.memory.requests import container_requests, is_placed, pod_requests
 from numaplace.core.model.names import CPU, ResourceName

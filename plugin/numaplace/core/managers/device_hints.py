@@ -5,8 +5,6 @@ Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager/topology_hints.go``:
 in KEP-6007 ("Topology Hint Score Plumbing").
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet

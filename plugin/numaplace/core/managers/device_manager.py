@@ -8,8 +8,6 @@ Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager``: ``Allocate``, ``a
 ``GetAllocatableDevices`` and ``podDevices``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 

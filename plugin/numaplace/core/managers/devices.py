@@ -8,8 +8,6 @@ Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/devicemanager/manager.go``: ``devi
 ``filterByAffinity``, ``deviceHasTopologyAlignment``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The CPU and memory policies keep no state themselves, so this module holds their
 one pod is admitted at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol

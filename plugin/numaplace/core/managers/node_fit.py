@@ -8,8 +8,6 @@ Reimplements kubelet v1.37.2 ``lifecycle/predicate.go`` (``Admit``) with the sch
 Devices always fit here, because the device manager has just allocated them (``UpdatePluginResources``).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass

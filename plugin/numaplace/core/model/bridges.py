@@ -1,7 +1,5 @@
 """The NVLink bridges of a resource, as ``core.placement.bridges`` has learned them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

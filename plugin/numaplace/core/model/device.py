@@ -1,10 +1,8 @@
 """Devices, and the changes that they make to a container, such as mounts and environment variables."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cached_property, lru_cache
 
 from numaplace.core.model.mask import MAX_NODE, mask_of
@@ -45,12 +43,12 @@ class ContainerEdits:
     fields, the container gets the union of all devices' entries, without duplicates.
     """
 
-    env: Mapping[str, str] = field(default_factory=dict)
-    env_json: Mapping[str, JsonObject] = field(default_factory=dict)
+    env: Mapping[str, str] = frozendict()
+    env_json: Mapping[str, JsonObject] = frozendict()
     device_nodes: tuple[DeviceNode, ...] = ()
     mounts: tuple[Mount, ...] = ()
     cdi_devices: tuple[str, ...] = ()
-    annotations: Mapping[str, str] = field(default_factory=dict)
+    annotations: Mapping[str, str] = frozendict()
 
 
 NO_EDITS = ContainerEdits()

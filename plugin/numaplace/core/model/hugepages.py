@@ -6,8 +6,6 @@ other NUMA node. Steering avoids it only for containers with exclusive CPUs, and
 (``core.steering.wanted``). A DPDK application there fails to allocate its memory on the NUMA node of its VF.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ When numaplace adds a node affinity to a pod, only the names of the pod's resour
 chart's admission policy gets these patterns, so they must be valid in CEL.
 """
 
-from __future__ import annotations
-
 import re
 
 from numaplace.core.model.names import ResourceName

@@ -9,8 +9,6 @@ bridged in pairs, and four of them share a switch:
     tier 1    a b   c d | e f | g h
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from math import comb

@@ -5,8 +5,6 @@ NUMA nodes that numaplace has chosen (``core.steering``). The chart's ``_mutatio
 containers in CEL.
 """
 
-from __future__ import annotations
-
 from numaplace.core.model.names import CPU, MARKER, ResourceName, is_extended_resource
 from numaplace.core.model.pod import Container, ContainerKind, Pod, QosClass
 

@@ -3,8 +3,6 @@
 Follows kubelet ``pkg/kubelet/cm/topologymanager/bitmask``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from itertools import combinations
 

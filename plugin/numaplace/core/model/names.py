@@ -1,7 +1,5 @@
 """Types for resource names and device ids, and enumerations of the values that users write in settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import StrEnum

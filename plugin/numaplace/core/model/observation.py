@@ -1,7 +1,5 @@
 """The kubelet's report of its pods' resources at one moment."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from numaplace.core.model.podresources import Allocatable, PodUse

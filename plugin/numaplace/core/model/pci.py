@@ -1,7 +1,5 @@
 """Where a device is in the PCI Express tree, and how close two devices are to each other."""
 
-from __future__ import annotations
-
 import re
 from enum import IntEnum, StrEnum
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Limits for the pod specs that are kept in memory. Any tenant can create a pod of 1.5 MiB."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

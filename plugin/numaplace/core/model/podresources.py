@@ -1,7 +1,5 @@
 """PodResources responses as immutable values. They follow podresources/v1 ``api.proto``."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Escapes unprintable characters in text that comes from tenants or from vendors' device plugins."""
 
-from __future__ import annotations
-
 import zlib
 
 from numaplace.core.model.names import MAX_DEVICE_ID_LENGTH

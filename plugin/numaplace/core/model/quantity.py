@@ -3,8 +3,6 @@
 Follows apimachinery ``pkg/api/resource`` (``ParseQuantity``), without its limits on size.
 """
 
-from __future__ import annotations
-
 import re
 from fractions import Fraction
 

@@ -1,7 +1,5 @@
 """Sets of ids as text, in the kernel's list format: ``0-3,8``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

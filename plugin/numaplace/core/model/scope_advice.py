@@ -6,8 +6,6 @@ check of the pods' sizes comes before that, because ``single-numa-node`` with th
 pod that is larger than a NUMA node.
 """
 
-from __future__ import annotations
-
 from numaplace.core.model.prices import KUBELET_STEPS
 
 

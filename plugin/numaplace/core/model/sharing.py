@@ -13,12 +13,10 @@ devices and shares in the same way, so numaplace uses the following evidence, in
 ``core.model.names.Unit`` defines the kinds of devices. For example, an ``INSTANCE`` is a MIG instance.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cached_property
 
 from numaplace.core.model.known_plugin import KnownPlugin
@@ -38,7 +36,7 @@ class Sharing:
     """
 
     unit: Unit = Unit.WHOLE
-    card: Mapping[DeviceId, str] = field(default_factory=dict)
+    card: Mapping[DeviceId, str] = frozendict()
     may_have_bridges: bool = False
 
     @cached_property

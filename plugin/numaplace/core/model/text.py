@@ -1,7 +1,5 @@
 """Lists and numbers in sentences."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 _SHOWN = 8

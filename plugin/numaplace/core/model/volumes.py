@@ -4,8 +4,6 @@ Most ``emptyDir`` volumes hold scratch files, and no field says which do not. So
 the data is elsewhere. The chart's ``_mutation.tpl`` repeats ``keeps_data`` in CEL.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, auto
 from itertools import islice

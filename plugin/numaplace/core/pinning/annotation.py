@@ -3,8 +3,6 @@
 Together, those CPUs and that memory are the container's *holding* (see the module ``ledger``).
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -3,11 +3,9 @@
 A *plan* chooses the CPUs, memory and devices of a pod's containers together (``plan``).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cached_property
 
 from numaplace.core.managers.admission import Hints
@@ -45,7 +43,7 @@ class ResourceDevices:
 
     devices: Mapping[DeviceId, Device]
     in_use: Ids = NO_IDS
-    freed_at: Mapping[DeviceId, float] = field(default_factory=dict)
+    freed_at: Mapping[DeviceId, float] = frozendict()
     index: DeviceIndex | None = None
     fixed: bool = False
     kind: DeviceKind = DeviceKind.OTHER
@@ -123,7 +121,7 @@ class PlannedDevices(DeviceProvider):
         """
         known = {**self._requested, **self._fixed}
         devices = (one for name in self.leading(known) for one in known[name].devices.values())
-        return mask_of({node for one in devices for node in one.nodes})
+        return mask_of({*one.nodes for one in devices})
 
     def leading(self, names: Collection[ResourceName]) -> Collection[ResourceName]:
         """Return the leading resources among these of the pod."""
@@ -229,4 +227,4 @@ def leading_masks(devices: Devices, held: IdsByResource) -> list[int]:
     }
     located = [name for name in masks if any(masks[name])]
     leading = leading_resources(located, {name: devices[name].kind for name in located})
-    return [mask for name in leading for mask in masks[name]]
+    return [*masks[name] for name in leading]

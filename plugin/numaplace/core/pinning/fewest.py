@@ -21,10 +21,8 @@ Each of these criteria then breaks the ties of those above it:
 A machine has at most 1,023 sets (``allocator.MAX_PINNED_NUMA_NODES``), and 252 planned masks of one size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cache, partial
 
 from numaplace.core.model.mask import mask_of, narrowest, union_of, width
@@ -50,8 +48,8 @@ class Fewest(Selection):
     """
 
     planned_masks: tuple[int, ...] = ()
-    lost_by: Mapping[int, Rule] = field(default_factory=dict)
-    offers: Mapping[ResourceName, Offer] = field(default_factory=dict)
+    lost_by: Mapping[int, Rule] = frozendict()
+    offers: Mapping[ResourceName, Offer] = frozendict()
 
 
 def fewest(
@@ -81,7 +79,7 @@ def fewest(
     else:
         nodes = union_of(offer.nodes for offer in offers.values())
         around = {0: narrowest(home, nodes, partial(hold, offers.values()))}
-    masks = sorted({mask for sets in around.values() for mask in sets})
+    masks = sorted({*sets for sets in around.values()})
     if not masks:
         return None
     scored = {**offers, MEMORY: unbound.offer} if unbound else offers

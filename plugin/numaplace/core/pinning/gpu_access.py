@@ -7,8 +7,6 @@ the spec's device rules again. The next ``open`` of a GPU then fails, until the 
 NRI does not show whether the hook runs. So a container is *at risk* if the hook may have granted it a GPU.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Protocol

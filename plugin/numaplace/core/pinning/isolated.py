@@ -7,8 +7,6 @@ Other containers get isolated CPUs only if the others are too few: on the whole 
 if a strict ``placement.policy`` would otherwise reject the pod.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from numaplace.core.managers.cpu.state import CpuState

@@ -1,7 +1,5 @@
 """Finds the running pods whose owners probably expect exclusive CPUs, or none, and get the opposite."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from numaplace.core.managers.cpu.static import pod_exclusive_cpus

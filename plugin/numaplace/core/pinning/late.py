@@ -4,8 +4,6 @@ Such a container is *late*: it has already taken memory, on whichever NUMA nodes
 moves no pages, but it can choose the CPUs beside them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import groupby

@@ -5,10 +5,8 @@ the states of the CPU and memory managers are derived from them. So nothing can 
 ``restore`` can rebuild the same ledger from the running containers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import reduce
 from operator import or_
 
@@ -51,7 +49,7 @@ class Holding:
     @property
     def memory_nodes(self) -> tuple[int, ...]:
         """The NUMA nodes on which the memory counts. See ``bound_nodes`` for ``cpuset.mems``."""
-        return tuple(sorted({node for block in self.memory for node in block.nodes}))
+        return tuple(sorted({*block.nodes for block in self.memory}))
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,8 +60,8 @@ class Ledger:
     stays in it until the runtime has created one of the pod's containers.
     """
 
-    holdings: Mapping[ContainerKey, Holding] = field(default_factory=dict)
-    planned_at: Mapping[PodUid, float] = field(default_factory=dict)
+    holdings: Mapping[ContainerKey, Holding] = frozendict()
+    planned_at: Mapping[PodUid, float] = frozendict()
 
     def of(self, pod: PodUid, container: str) -> Holding | None:
         """Return the container's holding, or ``None`` if it has none."""

@@ -1,7 +1,5 @@
 """Says which sets of NUMA nodes can hold each resource of a request (``fewest``, ``planned_masks``)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

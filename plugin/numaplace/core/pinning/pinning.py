@@ -1,7 +1,5 @@
 """The cpuset that the container runtime must apply to a container."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from numaplace.core.managers.cpu.bits import cpu_list

@@ -6,8 +6,6 @@ memory on its own sockets, and needs more sockets than another one. Among the ot
 chooses by the NICs and the free CPUs nearby (``leading``), and the plan then follows the chosen devices.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import accumulate, groupby
 from operator import or_

@@ -6,10 +6,8 @@ ambiguous, for example if two containers have the same CPUs, or if memory is not
 defines the terms *ledger* and *holding*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import reduce
 from operator import or_
 
@@ -35,7 +33,7 @@ class RunningContainer:
     memory_nodes: frozenset[int] = frozenset()
     annotated: Holding | None = None
     whole_cpus: int = 0
-    memory_bytes: Mapping[ResourceName, int] = field(default_factory=dict)
+    memory_bytes: Mapping[ResourceName, int] = frozendict()
 
     @property
     def is_foreign(self) -> bool:

@@ -1,7 +1,5 @@
 """``nri.mode: exclusive``: limits a container in the shared pool to the pool's CPUs near its devices."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 

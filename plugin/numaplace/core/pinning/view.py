@@ -4,8 +4,6 @@ The *ledger* records each container's *holding*: its exclusive CPUs and its memo
 ``ledger``). A container is *planned* if it has a holding, but the runtime has not created it yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

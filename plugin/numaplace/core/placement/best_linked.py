@@ -10,8 +10,6 @@ beside ``d`` and ``e``. There is no link between ``d`` and ``e``, so AMD's plugi
 far from both NICs. numaplace therefore proposes ``c d``, so that at least ``d`` is beside a NIC.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from itertools import combinations
 from math import comb

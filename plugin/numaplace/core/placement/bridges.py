@@ -17,8 +17,6 @@ for a bridge. ``core.model.links`` discards the bridges if each of them is just 
 NUMA node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator, Mapping, Sequence
 
 from numaplace.core.managers.devices import PreferredCall
@@ -55,7 +53,7 @@ def unknown_gpus(resource: Resource, devices: Collection[Device], *, known: Ids)
     by_mask: dict[int, list[DeviceId]] = {}
     for gpu in index.ordered(device.id for device in devices if device.healthy):
         by_mask.setdefault(index.mask.get(gpu, 0), []).append(gpu)
-    machine = [gpu for gpus in by_mask.values() for gpu in gpus]
+    machine = [*gpus for gpus in by_mask.values()]
     return [
         {gpu: index.mask.get(gpu, 0) for gpu in gpus}
         for gpus in ([machine] if len(machine) <= MAX_GPUS else by_mask.values())

@@ -7,8 +7,6 @@ It can also stop at the first width that fits, because a wider mask never wins a
 bounded number of masks is built greedily instead.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ which only one machine can open. So unlike a near NIC, the same card is a condit
 it narrows the offer. The other functions are no ``partners``: the GPU is chosen as if they did not exist.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

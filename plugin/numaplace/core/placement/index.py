@@ -1,7 +1,5 @@
 """Lookup tables of a resource's devices. They are computed when the devices change, not for each call."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
@@ -54,7 +52,7 @@ def index_devices(devices: Iterable[Device]) -> DeviceIndex:
         group={device.id: device.group or device.id for device in ordered},
         on_node={
             node: frozenset(device.id for device in ordered if node in device.nodes)
-            for node in {node for device in ordered for node in device.nodes}
+            for node in {*device.nodes for device in ordered}
         },
         grouped=any(device.group for device in ordered),
     )

@@ -10,8 +10,6 @@ NVLink bridges and AMD's XGMI hives are groups of GPUs with direct links outside
 known, they are the narrowest areas.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple

@@ -36,8 +36,6 @@ if another way is at least as good in every case. The choice of followers and th
 exact, and are tested against brute force.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Other devices may replace doubtful ones (``core.state.doubts``) only if they are
 To replace shunned ones, they need only be as good in the essentials.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import ge
 

@@ -3,8 +3,6 @@
 Many plugins take the first of several equally good sets, so the order lets numaplace break their ties.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 

@@ -8,8 +8,6 @@ VFs that are near 8 GPUs, instead of taking all VFs from one NIC port. In the la
 VFs count as allocated to the app container.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace

@@ -6,8 +6,6 @@ pair if it leaves the area with fewer free devices of its kind than free partner
 two free GPUs and one free NIC. The first GPU costs nothing, and the second costs the pair.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from math import inf

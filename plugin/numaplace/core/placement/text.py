@@ -1,7 +1,5 @@
 """Turns the reasons of a placement into one sentence, for the log, the demo and Events."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from numaplace.core.model.mask import nodes_of, width

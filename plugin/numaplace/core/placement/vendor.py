@@ -11,8 +11,6 @@ devices have no links, or the GPUs that numaplace chose have as many XGMI links 
 chose. XGMI is AMD's direct link between GPUs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Sequence
 from dataclasses import replace
 

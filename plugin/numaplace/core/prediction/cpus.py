@@ -5,8 +5,6 @@ Its choice follows from the free CPUs. So during GetPreferredAllocation, numapla
 near the CPUs that the container will get.
 """
 
-from __future__ import annotations
-
 from numaplace.core.managers.cpu.policy import CpuPolicy
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import StaticCpuPolicy

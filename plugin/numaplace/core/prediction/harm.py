@@ -1,9 +1,7 @@
 """The predicted outcome of an admission, and the ways in which one outcome can be worse than another."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import StrEnum
 
 from numaplace.core.managers.admission import TOPOLOGY_AFFINITY_ERROR
@@ -24,7 +22,7 @@ class Prediction:
     reason: str = ""
     mask: int | None = None
     preferred: bool = False
-    aligned: Mapping[ResourceName, int] = field(default_factory=dict)
+    aligned: Mapping[ResourceName, int] = frozendict()
 
 
 REJECTED = Prediction(admitted=False, reason=TOPOLOGY_AFFINITY_ERROR)

@@ -9,8 +9,6 @@ admits no other pod meanwhile. For example, exclusive CPUs, pinned memory and hu
 The estimates are for the empty node, which has the most hints. ``e2e/test_merge_cost.py`` measures them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace

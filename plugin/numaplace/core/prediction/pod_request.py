@@ -1,7 +1,5 @@
 """Reduces a ``Request`` to the resources that the kubelet places."""
 
-from __future__ import annotations
-
 from numaplace.core.managers.amounts import is_device
 from numaplace.core.managers.cpu.static import StaticCpuPolicy
 from numaplace.core.managers.memory.static import StaticMemoryPolicy

@@ -1,11 +1,9 @@
 """The facts of a rejected admission: the container, and each resource's request, free amounts and hints."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from numaplace.core.managers.admission import Outcome
 from numaplace.core.managers.amounts import amounts_of
@@ -40,8 +38,8 @@ class Need:
     resource: ResourceName
     amount: int
     fits: tuple[int, ...] | None = None
-    free: ByMask = field(default_factory=dict)
-    capacity: ByMask = field(default_factory=dict)
+    free: ByMask = frozendict()
+    capacity: ByMask = frozendict()
 
     @property
     def has_topology(self) -> bool:

@@ -8,8 +8,6 @@ A ``ManagersState`` is the optimistic end of that range: it counts only the amou
 allocated. ``worst_end`` gives the other end, in which all possible amounts are allocated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import zip_longest
@@ -39,7 +37,7 @@ def unseen_of(
     requested = [
         (one.kind is ContainerKind.INIT, homes[one.name], amounts_of(pod, one)) for one in pod.in_order
     ]
-    for resource in sorted({name for is_init, _, amounts in requested if is_init for name in amounts}):
+    for resource in sorted({*amounts for is_init, _, amounts in requested if is_init}):
         uses = [
             (is_init, home, amounts[resource]) for is_init, home, amounts in requested if resource in amounts
         ]

@@ -1,7 +1,5 @@
 """Recognizes the pods of batch schedulers and of distributed jobs, by their labels and annotations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 

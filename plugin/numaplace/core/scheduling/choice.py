@@ -7,8 +7,6 @@ By default, a pod is not packed if its spec or another program already decides h
 distributed. The workload's owner can override the default with ``CHOICE_LABEL``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import StrEnum
 

@@ -16,8 +16,6 @@ only one test. This node has 3 free GPUs on its first NUMA node, and 1 beside mo
     leftover                  eq
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -14,8 +14,6 @@ A pod waits if a container would be loose now, but no container would be loose i
 *arrival* is another pod that is on its way to the node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 

@@ -17,8 +17,6 @@ The limits are published as Node labels (``core.scheduling.keys``). A node *spli
 container on more NUMA nodes than the container needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from numaplace.core.model.mask import nodes_of, union_of

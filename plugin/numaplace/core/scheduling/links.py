@@ -14,8 +14,6 @@ Suppose that one NUMA node has the linked pairs ``a b`` and ``c d``, the other h
   request do not change. The node only drops the labels that make the scheduler prefer fuller nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from numaplace.core.model.located import Located

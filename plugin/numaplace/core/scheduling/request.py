@@ -3,8 +3,6 @@
 The *fit labels* of a Node say which requests it can still align (``keys``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ aligned. It is 3 if each NUMA node has 3 free GPUs, because a request for 4 woul
 NUMA node has 4 free GPUs and the other has 2.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field

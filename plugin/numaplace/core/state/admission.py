@@ -15,8 +15,6 @@ Several pods may appear at once, and init containers are not listed, so there ma
 candidates.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from numaplace.core.model.names import PodKey, ResourceName
@@ -152,5 +150,5 @@ def has_resource(container: ContainerUse, resource: ResourceName) -> bool:
 
 
 def _holds(container: ContainerUse, grant: Grant) -> bool:
-    ids = {device for block in container.devices if block.resource == grant.resource for device in block.ids}
+    ids = {*block.ids for block in container.devices if block.resource == grant.resource}
     return bool(ids) and grant.ids <= ids

@@ -4,10 +4,8 @@ A pod is *announced* when the API server first reports it on this node. It is *i
 PodResources List shows it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod, PodUid
@@ -22,9 +20,9 @@ class AnnouncedPods:
     The time matters because a List from before the announcement may show an older pod of the same name.
     """
 
-    _announced: Mapping[PodKey, tuple[PodUid, float]] = field(default_factory=dict)
+    _announced: Mapping[PodKey, tuple[PodUid, float]] = frozendict()
     """Each pod's UID, and the time of its announcement in seconds."""
-    _listed: Mapping[PodKey, PodUid] = field(default_factory=dict)
+    _listed: Mapping[PodKey, PodUid] = frozendict()
     """The UIDs of the pods that a List has shown since their announcement."""
     _kubelet_lost_at: float = float("-inf")
 

@@ -8,8 +8,6 @@ Specs may be slightly older or newer than the List. A pod without a spec remains
 matches, the specs are ignored. A pod that was just recreated is matched with its predecessor's spec.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import reduce
@@ -35,7 +33,7 @@ class Specs:
     name of a terminated pod, the entry belongs to a new pod.
     """
 
-    pods: Mapping[PodKey, Pod] = field(default_factory=dict)
+    pods: Mapping[PodKey, Pod] = frozendict()
     initialized: Collection[PodKey] = ()
     """The pods with init containers whose app containers are known to have started."""
     lists: int = field(default=0, compare=False)
@@ -65,7 +63,7 @@ class Attribution:
     container: str | None = None
     request: Amounts | None = None
     """All devices, exclusive CPUs and memory that the container requests (``amounts_of``)."""
-    pending: Amounts = field(default_factory=dict)
+    pending: Amounts = frozendict()
     """The part of ``request`` that is still to be allocated after this call.
 
     It omits the call's own resource, and the resources that the container already has.

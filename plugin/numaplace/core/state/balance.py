@@ -4,10 +4,8 @@ The *imbalance* of a resource is the gap between the used shares of its fullest 
 percentage points (``measures.Measures.imbalance``). ``simulate.rebalancing`` computes a ``Balance``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from statistics import median_low
 
 from numaplace.core.model.names import CPU, PodKey, ResourceName
@@ -45,8 +43,8 @@ class Balance:
 
     now: Percents
     fullest: Percents
-    goal: Percents = field(default_factory=dict)
-    after: Percents = field(default_factory=dict)
+    goal: Percents = frozendict()
+    after: Percents = frozendict()
     pods: tuple[PodKey, ...] = ()
     problem: str = ""
     with_holes: frozenset[ResourceName] = frozenset()

@@ -3,8 +3,6 @@
 A *mask* is a set of NUMA nodes, with one bit for each. *Foreign* devices are those of other device plugins.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

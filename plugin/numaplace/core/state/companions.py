@@ -6,8 +6,6 @@ guesses the container's other resources from earlier containers that had the sam
 only breaks ties, so a wrong guess rejects no pod.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

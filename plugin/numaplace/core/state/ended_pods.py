@@ -17,8 +17,6 @@ If a removed or emptied entry later gains a resource, it belongs to a new pod of
 then passed on unchanged again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Mapping
 from dataclasses import dataclass, field
 
@@ -35,7 +33,7 @@ class Phases:
     """The node's pods according to the API server."""
 
     active: Container[PodKey] = frozenset()
-    ended: Mapping[PodKey, PodUid] = field(default_factory=dict)
+    ended: Mapping[PodKey, PodUid] = frozendict()
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +56,7 @@ class EndedPods:
 
     _objects: PodObjects = field(default_factory=PodObjects)
     _removed: frozenset[PodKey] = frozenset()
-    _emptied: Mapping[PodKey, PodUse] = field(default_factory=dict)
+    _emptied: Mapping[PodKey, PodUse] = frozendict()
     _applied_uids: frozenset[PodUid] = frozenset()
     """The ended pods whose entries have already been removed once.
 

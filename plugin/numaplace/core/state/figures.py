@@ -9,8 +9,6 @@ The figures follow from the allocation state alone, so a daemon can compute them
 (``hack.dashboard.gain``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ node 1. It then has 60 GiB there, and 20 GiB on NUMA node 0. The kubelet would c
 That does no harm there, because the two NUMA nodes then serve other containers only together.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -53,7 +51,7 @@ def first_touch(
         excess[type_, nodes] += size_bytes
         for node, weight in zip(nodes, weights, strict=True):
             excess[type_, nodes] -= take(type_, node, size_bytes * weight // sum(weights))
-    spanned = sorted({node for _, nodes in excess for node in nodes})
+    spanned = sorted({*nodes for _, nodes in excess})
     for type_, nodes in excess:
         for node in (*nodes, *spanned):
             excess[type_, nodes] -= take(type_, node, excess[type_, nodes])

@@ -19,8 +19,6 @@ For example, one switch has the GPUs ``a b`` and the ports ``p q``, and another 
     3     c     q       far, because only r is near c. Its VF is a far NIC
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
@@ -85,7 +83,7 @@ def gpu_nics(snapshot: Snapshot, located: LocatedResources) -> list[GpuNics]:
     # A port's users can belong to several pods, so all teams are paired before any is counted.
     users: dict[Port, set[Port]] = defaultdict(set)
     pairs = [list(_assign_ports(dict(team.usable), team.gpus, users)) for team in judged]
-    busy = {port for team in judged for ports in team.usable.values() for port in ports}
+    busy = {*ports for team in judged for ports in team.usable.values()}
     return [
         GpuNics(
             held.pod,
@@ -110,7 +108,7 @@ class _TeamDevices:
     def __init__(self, pod: PodUse, team: Team, machine: _Machine) -> None:
         self.pod, self.team = pod, team
         held = ids_by_resource(block for container in team for block in container.devices)
-        own = {port for name, ids in held.items() for port in machine.ports_of(name, ids)}
+        own = {*machine.ports_of(name, ids) for name, ids in held.items()}
         nics = frozenset(held.keys() & machine.nics)
         self.near = {gpu: machine.near(gpu, nics) for gpu in own & machine.gpus}
         self.usable = {gpu: ports & own for gpu, ports in self.near.items() if ports & own}
@@ -150,7 +148,7 @@ class _Machine:
         }
         self._topology, self._nearest = topology, cache(self._find_nearest)
         self._located = located
-        self.gpus = {port for name in ports if located[name].kind is DeviceKind.GPU for port in ports[name]}
+        self.gpus = {*ports[name] for name in ports if located[name].kind is DeviceKind.GPU}
         self.nics = {name: at for name, at in ports.items() if at and located[name].kind is DeviceKind.NIC}
         cards = frozenset(name for name, at in self.nics.items() if len({port.site for port in at}) == 1)
         self.rails = {name for name in cards if any(self._nearest(g, cards) & ports[name] for g in self.gpus)}
@@ -170,8 +168,8 @@ class _Machine:
         NICs, three are far. If it has all four and three others, none is far.
         """
         located = self._located[resource]
-        ports = {port for gpu in gpus for port in self.near(gpu, frozenset({resource}))}
-        near = {id_ for port in ports for id_ in located.ports[port]}
+        ports = {*self.near(gpu, frozenset({resource})) for gpu in gpus}
+        near = {*located.ports[port] for port in ports}
         return min(len(held & located.sites.keys()), len(near)) - len(held & near)
 
     def _find_nearest(self, gpu: Port, resources: frozenset[ResourceName]) -> set[Port]:

@@ -21,8 +21,6 @@ requested number of free devices.
 Times come from the caller's monotonic clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
@@ -79,8 +77,8 @@ class GrantLedger:
 
     latest: Grant | None = None
     _preference: Grant | None = None
-    _grants: InFlight = field(default_factory=dict)
-    _freed: Mapping[ResourceName, Mapping[DeviceId, float]] = field(default_factory=dict)
+    _grants: InFlight = frozendict()
+    _freed: Mapping[ResourceName, Mapping[DeviceId, float]] = frozendict()
 
     def preferred(
         self,

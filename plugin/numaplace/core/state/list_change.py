@@ -4,8 +4,6 @@ The List decoder returns the same object for an unchanged pod, so an identity ch
 comparing their contents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -41,9 +39,9 @@ class PodChanges:
 class DeviceChanges:
     """The devices that pods hold, and those that were added or removed since the previous List."""
 
-    held: IdsByResource = field(default_factory=dict)
-    added: IdsByResource = field(default_factory=dict)
-    removed: IdsByResource = field(default_factory=dict)
+    held: IdsByResource = frozendict()
+    added: IdsByResource = frozendict()
+    removed: IdsByResource = frozendict()
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +49,7 @@ class ListChange:
     """A List and its difference from the previous one. ``observation`` is ``None`` before the first List."""
 
     observation: Observation | None = None
-    entries: Entries = field(default_factory=dict, repr=False)
+    entries: Entries = field(default=frozendict(), repr=False)
     pods: PodChanges = PodChanges()
     devices: DeviceChanges = field(default_factory=DeviceChanges)
     is_before_restart: bool = False

@@ -1,10 +1,8 @@
 """Measures how well a node's containers are placed, in the same way for real and simulated nodes."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from math import fsum
 
 from numaplace.core.managers.cpu.static import exclusive_cpus
@@ -38,7 +36,7 @@ class Measures:
     """Containers that are eligible for exclusive CPUs, and have none."""
     empty: float = 0
     """NUMA nodes on which no device and no exclusive CPU is in use."""
-    imbalance: Mapping[ResourceName, float] = field(default_factory=dict)
+    imbalance: Mapping[ResourceName, float] = frozendict()
     """The gap between the fullest and the emptiest NUMA node for each resource except memory.
 
     It is in percentage points. For example, it is 50 if 75 % and 25 % of their GPUs are in use.
@@ -54,7 +52,7 @@ def measure(
 ) -> Measures:
     """Return the measures of a node whose running pods have these specs."""
     shares = used_shares(snapshot)
-    usable = {node for by_node in shares.values() for node in by_node}
+    usable = {*by_node for by_node in shares.values()}
     used = {node for by_node in shares.values() for node, share in by_node.items() if share}
     teams = gpu_nics(snapshot, located)
     return Measures(

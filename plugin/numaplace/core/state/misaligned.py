@@ -6,8 +6,6 @@ A container's NICs should be as near to its GPUs as possible, but the nearest NI
 another NUMA node. Such NICs do not make the container split, because no better choice exists.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

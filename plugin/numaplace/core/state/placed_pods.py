@@ -6,8 +6,6 @@ have finished admission (``core.state.admission``). There may never be a new pod
 when its entry in the List has been unchanged for ``SETTLED_SECONDS``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 

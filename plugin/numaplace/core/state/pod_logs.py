@@ -1,7 +1,5 @@
 """Groups the records that track the node's pods. Each PodResources List updates all of these records."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 from numaplace.core.state.admission import AdmissionLog

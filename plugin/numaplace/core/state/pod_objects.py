@@ -4,10 +4,8 @@ The List decoder returns the same object for an unchanged pod. Comparing or hash
 as decoding it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from numaplace.core.model.podresources import PodUse
 
@@ -23,7 +21,7 @@ class PodObjects:
     """
 
     pods: tuple[PodUse, ...] = ()
-    by_id: Mapping[int, PodUse] = field(default_factory=dict)
+    by_id: Mapping[int, PodUse] = frozendict()
     before: tuple[PodUse, ...] = ()
     gone: Sequence[PodUse] = ()
     added: Sequence[PodUse] = ()

@@ -5,8 +5,6 @@ is cached while the pod is listed, and only changed pods are added or subtracted
 same results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 

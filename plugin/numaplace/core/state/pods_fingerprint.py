@@ -9,8 +9,6 @@ every container and every extended resource counts. The newer rule (commits dd26
 containers other than sidecars, and resources that are in no zone of the NodeResourceTopology.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Mapping, Set
 from dataclasses import dataclass
 from enum import StrEnum

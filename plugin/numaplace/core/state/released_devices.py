@@ -8,8 +8,6 @@ this module, they would count as in use. numaplace would then be unable to influ
 NUMA nodes for the first replacement pod (``core.steering``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from numaplace.core.model.names import IdsByResource, PodKey

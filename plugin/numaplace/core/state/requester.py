@@ -8,10 +8,8 @@ node 1. In the call for the VF, ``allocated`` has that GPU, ``allocated_mask`` i
 the four CPUs, and ``requested`` has the names of all three resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from numaplace.core.model.names import Amounts, IdsByResource, ResourceName
 from numaplace.core.model.pod import Pod
@@ -25,18 +23,18 @@ class Requester:
     container: str | None = None
     requested: frozenset[ResourceName] | None = None
     """The names of all resources that the container requests; ``None`` if its spec is not known."""
-    pending: Amounts = field(default_factory=dict)
+    pending: Amounts = frozendict()
     """The container's other requests, which the kubelet will allocate after this call.
 
     If the container's spec is not known, they are guessed from earlier containers.
     """
-    allocated: IdsByResource = field(default_factory=dict)
+    allocated: IdsByResource = frozendict()
     """The devices that the container already has."""
     allocated_mask: int = 0
     """The NUMA nodes of those devices; 0 if there are none, or they are not known."""
-    pod_allocated: Mapping[str, IdsByResource] = field(default_factory=dict)
+    pod_allocated: Mapping[str, IdsByResource] = frozendict()
     """The devices that each container of the pod already has, by the container's name."""
-    reusable: IdsByResource = field(default_factory=dict)
+    reusable: IdsByResource = frozendict()
     """The devices of the pod's init containers, which the kubelet passes on to the next containers."""
     cpu_mask: int = 0
     """The NUMA nodes from which the container will get its exclusive CPUs; 0 if none, or not known."""

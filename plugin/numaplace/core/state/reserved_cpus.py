@@ -10,8 +10,6 @@ with both reserved and allocatable CPUs (kubernetes/kubernetes#140495). Both kin
 configuration, and ``core.prediction.state`` reports that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

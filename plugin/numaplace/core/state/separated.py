@@ -6,8 +6,6 @@ elsewhere. Containers that share hugepages or memory then work across NUMA nodes
 KEP-6007.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import combinations

@@ -9,8 +9,6 @@ Init containers are never listed (kubernetes/kubernetes#126765), so their device
 Only exclusive CPUs count, because the shared pool is not reported (kubernetes/kubernetes#102190).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -43,11 +41,11 @@ class Snapshot:
     topology: NumaTopology
     taken_at_seconds: float
     pods: tuple[PodUse, ...] = ()
-    tallies: Mapping[ResourceName, Tally] = field(default_factory=dict)
+    tallies: Mapping[ResourceName, Tally] = frozendict()
     """The allocatable and allocated exclusive CPUs, bytes or devices of each resource."""
-    device_states: Mapping[ResourceName, ResourceState] = field(default_factory=dict)
+    device_states: Mapping[ResourceName, ResourceState] = frozendict()
     """The state of the individual devices of each device resource."""
-    cpu_masks: Mapping[int, int] = field(default_factory=dict, repr=False)
+    cpu_masks: Mapping[int, int] = field(default=frozendict(), repr=False)
     memory_groups: frozenset[int] = frozenset()
     """A mask for each group of two or more NUMA nodes across which a container has memory.
 

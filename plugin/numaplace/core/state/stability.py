@@ -7,8 +7,6 @@ finished when its entry in the PodResources List has been unchanged for a while.
 harm a container that is still waiting for a slow vendor plugin.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
@@ -25,7 +23,7 @@ QUIET_SECONDS = 1.0
 class StabilityLog:
     """Records when the List entry of each pod that may be under admission last changed."""
 
-    _since: Mapping[PodKey, float] = field(default_factory=dict, repr=False)
+    _since: Mapping[PodKey, float] = field(default=frozendict(), repr=False)
 
     def after_list(self, change: ListChange, complete: frozenset[PodKey]) -> StabilityLog:
         """Note a List. The ``complete`` pods are known to have finished admission, and are forgotten."""

@@ -13,8 +13,6 @@ next are then chosen near these GPUs. If the pod has been deleted, and all other
 GPUs, no suspect is left.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from numaplace.core.model.names import PodKey

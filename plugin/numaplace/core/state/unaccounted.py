@@ -3,8 +3,6 @@
 A scheduler must keep its reservation for such a pod until the NodeResourceTopology zones include it.
 """
 
-from __future__ import annotations
-
 from numaplace.core.managers.cpu.static import exclusive_cpus
 from numaplace.core.model.names import is_extended_resource, is_memory
 from numaplace.core.model.pod import ContainerKind, Pod, QosClass

@@ -9,10 +9,8 @@ serves that device, the device counts as free until numaplace allocates it again
 it counts as free until the checkpoint is rewritten.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from numaplace.core.model.names import NO_IDS, DeviceId, IdsByResource, ResourceName
 from numaplace.core.state.list_change import DeviceChanges
@@ -22,9 +20,9 @@ from numaplace.core.state.list_change import DeviceChanges
 class UnlistedLog:
     """An immutable record of the checkpoint's devices, and of those that have been released since."""
 
-    _written: IdsByResource = field(default_factory=dict)
+    _written: IdsByResource = frozendict()
     """The devices in the checkpoint."""
-    _ended: IdsByResource = field(default_factory=dict)
+    _ended: IdsByResource = frozendict()
     """The devices that have disappeared from the List."""
 
     def written(

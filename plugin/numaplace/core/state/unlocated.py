@@ -4,8 +4,6 @@ Reports name these resources. Otherwise a report would count 0 containers that a
 0 NICs that are far from their GPU, and that would look like a good result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.core.model.located import Located, LocatedResources

@@ -10,8 +10,6 @@ and an init container's memory is soon free again, so those count nowhere. Neith
 not known.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

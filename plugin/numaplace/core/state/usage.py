@@ -5,8 +5,6 @@ if any of its NUMA nodes is in the mask, as in the kubelet's device manager (``g
 So the cost of a query depends on the number of groups, not on the number of units.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 

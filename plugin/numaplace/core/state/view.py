@@ -6,8 +6,6 @@ adds DRA devices. The code that handles the kubelet's calls does not use the vie
 snapshot of ``NodeState``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
@@ -72,16 +70,16 @@ class NodeView:
 
     snapshot: Snapshot
     allocatable: Allocatable
-    devices: Devices = field(default_factory=dict)
-    granted: IdsByResource = field(default_factory=dict)
+    devices: Devices = frozendict()
+    granted: IdsByResource = frozendict()
     policy: AlignmentPolicy | None = None
     cpu_policy: StaticCpuPolicy | None = None
-    machine_memory: Mapping[int, Amounts] = field(default_factory=dict)
+    machine_memory: Mapping[int, Amounts] = frozendict()
     nri: bool = False
     unbound_memory: bool = False
     kubelet_minor: int = 0
-    located: LocatedResources = field(default_factory=dict)
-    without_plugin: Amounts = field(default_factory=dict)
+    located: LocatedResources = frozendict()
+    without_plugin: Amounts = frozendict()
     _cache: ContributionCache = field(default_factory=ContributionCache, compare=False, repr=False)
 
     @classmethod

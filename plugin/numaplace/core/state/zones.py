@@ -6,8 +6,6 @@ container may use the CPUs or memory of any NUMA node, so each zone reports the 
 smaller amount would keep pods off nodes that can run them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

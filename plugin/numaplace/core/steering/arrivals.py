@@ -4,8 +4,6 @@ The *marker* is a placeholder device. A pod without real devices requests it, so
 which NUMA node the pod gets (``core.steering``).
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 from functools import reduce

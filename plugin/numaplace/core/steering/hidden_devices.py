@@ -7,8 +7,6 @@ available devices from the new list. The record of recently hidden devices lets 
 nodes were chosen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
@@ -26,7 +24,7 @@ class _Change:
     """The NUMA nodes that were newly withheld, and all devices without topology at that time."""
 
     nodes: int = 0
-    hidden: HiddenNodes = field(default_factory=dict)
+    hidden: HiddenNodes = frozendict()
     at_seconds: float = 0.0
 
 

@@ -10,8 +10,6 @@ An init container is not given the marker, unless it is a sidecar. So the kubele
 without real devices on the lowest-numbered NUMA node that has room, and the later container follows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from numaplace.core.managers.admission import Scope

@@ -22,8 +22,6 @@ fills the NUMA node makes the next replica fit.
 Pinned memory has the same doubt: a restarted kubelet allocates the memory of finished init containers again.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

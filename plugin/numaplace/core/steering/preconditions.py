@@ -4,8 +4,6 @@
 strategy prefers (``core.steering``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from numaplace.core.model.names import ResourceName, Strategy

@@ -4,8 +4,6 @@
 strategy prefers (``core.steering``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from functools import partial

@@ -8,8 +8,6 @@ was announced, so a daemon gives the same result after a restart. A pod that hap
 NUMA node is still found, because its replacement would not be steered.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator
 

@@ -32,8 +32,6 @@ table needs intersections. Reaching the second limit takes a provider that score
 which no manager of the kubelet does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

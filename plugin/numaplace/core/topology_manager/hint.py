@@ -1,7 +1,5 @@
 """Topology hints: those of one hint provider, and those that result from merging several."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -5,8 +5,6 @@ that equal hints always merge to equal results. The order matters only if severa
 mask, because the comparison keeps the first of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

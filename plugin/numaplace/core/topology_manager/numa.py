@@ -1,7 +1,5 @@
 """Computes the distance between the NUMA nodes of an affinity mask. Follows kubelet ``numa_info.go``."""
 
-from __future__ import annotations
-
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.topology import NumaTopology
 

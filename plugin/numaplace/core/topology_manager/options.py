@@ -1,7 +1,5 @@
 """Topology Manager policy options and their gates. Follows kubelet ``policy_options.go`` and KEP-6007."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Applies a pod's annotations for strategy and weights, if ``placement.podOverrides`` allows them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The Topology Manager's policies. Follows kubelet ``policy_*.go`` and the checks of ``NewManager``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial

@@ -5,8 +5,6 @@ node scores 1, so that 0 can mean "no score". Hints without a score are left out
 make a NUMA node look emptier than it is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from numaplace.core.model.names import ResourceName

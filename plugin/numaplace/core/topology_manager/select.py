@@ -1,7 +1,5 @@
 """Pick the best of already merged hints, and say why. Follows the loop of kubelet ``HintMerger.Merge``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -13,8 +13,6 @@ mask. So for each mask, we find each resource's first hint that contains it:
   any, we do not search for the first of them. We use the score sums of the first hints as an approximation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from operator import add, and_, mul, sub
 

@@ -17,8 +17,6 @@ For example, a resource has hints for the nodes {0} and {0,1}, and the later res
 {1} with the hint {0,1}.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol

@@ -16,8 +16,6 @@ can add. The module ``terms`` defines *term*, *key*, *points* and *weight*.
 For a strategy that prefers the lowest score, points are negated here, so that more points are always better.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Per-resource score weights: KEP-6007's ``numa-score-weights``, for example ``cpu=3,nvidia.com/gpu=6``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A GPU or NIC as the ``NUMAPLACE_GPU_*`` variables describe it (docs/variables.md)."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 

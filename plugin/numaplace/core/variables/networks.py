@@ -8,8 +8,6 @@ compute traffic and the other for storage. If rails are not recognised, the only
 ``NUMAPLACE_GPU_NIC_*`` variables list more NICs for each GPU (docs/variables.md).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 

@@ -9,8 +9,6 @@ For example, two GPUs and four ports are below one switch. Each GPU first takes 
 one of the two that are left. With a single port below that switch, both GPUs get that port.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -40,7 +38,7 @@ def nics_of_gpus(
     Some programs use only a GPU's first NIC. So the networks are in the same order for all GPUs. The nearest
     network comes first, and among equally near networks the one with more NICs comes first.
     """
-    nics = [nic for network in networks for nic in network]
+    nics = [*network for network in networks]
     if not all(nic.path for nic in nics):
         # A NIC without a PCI path might be the nearest, so no result would be certain.
         return [[] for _ in gpus]
@@ -53,10 +51,10 @@ def nics_of_gpus(
 
     def rank(division: Mapping[Function, Sequence[Function]]) -> tuple[int, int]:
         levels = (level_between(gpu.site, own[0].site) for gpu, own in division.items() if own)
-        return sum(levels), -len({nic for own in division.values() for nic in own})
+        return sum(levels), -len({*own for own in division.values()})
 
     divisions.sort(key=rank)
-    return [[nic for division in divisions for nic in division[gpu]] for gpu in gpus]
+    return [[*division[gpu] for division in divisions] for gpu in gpus]
 
 
 def _within_network(
@@ -91,7 +89,7 @@ def _divide(near: _Near) -> dict[Function, list[Function]]:
     """
     first = _first_nics(near)
     given = {gpu: [first[gpu]] for gpu in near}
-    remaining = {nic for levels in near.values() for nic in levels}.difference(first.values())
+    remaining = {*levels for levels in near.values()}.difference(first.values())
     for nic in sorted(remaining, key=pci_order):
         # Further VFs of a port go preferably to a GPU that already uses that port.
         ranks = {

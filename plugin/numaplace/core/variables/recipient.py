@@ -12,8 +12,6 @@ container. A List omits init containers, so the caller passes their devices sepa
 A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The environment variables of a container with given GPUs and NICs. docs/variables.md has their format."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache

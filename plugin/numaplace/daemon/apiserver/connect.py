@@ -3,8 +3,6 @@
 The connection also needs credentials and the name of the Kubernetes node.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager

@@ -7,8 +7,6 @@ polling would load the API server for nothing. So the daemon reads its Node just
 is rejected.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

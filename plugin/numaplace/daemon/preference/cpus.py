@@ -4,8 +4,6 @@ If numaplace assigns the CPUs through NRI, it plans and reserves them during the
 predict them, because the kubelet's static CPU manager allocates the CPUs after the devices.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

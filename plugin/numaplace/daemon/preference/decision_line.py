@@ -1,7 +1,5 @@
 """The fields of the log event ``decision``: the request, the chosen devices, and the reasons."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from numaplace.core.model.mask import nodes_of

@@ -1,7 +1,5 @@
 """Records each response to GetPreferredAllocation: in the node's state, the metrics and the log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import reduce

@@ -3,8 +3,6 @@
 A *vendor plugin* is another device plugin, to which numaplace forwards the kubelet's calls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol

@@ -5,8 +5,6 @@ The time of these calls does not count towards the decision's deadline, because 
 for them without numaplace.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Generator, Mapping
 

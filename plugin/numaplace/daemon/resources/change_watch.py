@@ -1,7 +1,5 @@
 """Waits between two scans of the host, until a watched directory changes or the interval has passed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import suppress

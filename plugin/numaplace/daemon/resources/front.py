@@ -9,8 +9,6 @@ again.
 ``daemon.features.relay.attach`` creates and ends each ``Front``, and ``running`` registers it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from numaplace.adapters.kubelet.checkpoint import Checkpoint

@@ -3,8 +3,6 @@
 A *source* reads the host's files and returns the devices (``adapters.host.scan``).
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from pathlib import Path

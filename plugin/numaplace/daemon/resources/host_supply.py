@@ -5,8 +5,6 @@ A *source* scans the host (``adapters.host.scan``), and the *inventory* tracks i
 each pod.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping
 from dataclasses import replace

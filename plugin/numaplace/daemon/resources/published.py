@@ -4,8 +4,6 @@ Steering (``core.steering``) may *withhold* a NUMA node: its free devices are th
 that the kubelet's Topology Manager prefers another NUMA node.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 

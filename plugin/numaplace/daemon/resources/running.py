@@ -8,8 +8,6 @@ A *supply* provides one resource's devices and the responses to Allocate, from t
 plugin.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Reports scans of the host in the log and the metrics. A lasting condition is logged only once."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Set
 

@@ -4,8 +4,6 @@ A *device source* finds the resource's devices on the host (``adapters.host.scan
 because ``config`` and ``adapters.host`` do not import each other.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from numaplace.adapters.host.roots import HostRoots

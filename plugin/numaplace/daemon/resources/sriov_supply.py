@@ -1,7 +1,5 @@
 """Supplies an ``sriov`` resource from the host, and maintains its device-info files for Multus."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -5,8 +5,6 @@ variables that a container needs for them. ``HostSupply`` finds devices by scann
 gets them from a vendor's device plugin, and forwards that plugin's responses unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Protocol, cast
 
@@ -88,5 +86,5 @@ class Supply(Protocol):
 
 def allocated_ids(request: pb.AllocateRequest) -> Sequence[DeviceId]:
     """Return the ids of a request for one container."""
-    ids = [one for container in request.container_requests for one in container.devices_ids]
+    ids = [*container.devices_ids for container in request.container_requests]
     return cast(list[DeviceId], ids)

@@ -8,13 +8,11 @@ Any client that reaches the port can send requests. So there are limits on the n
 (``rendering``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Final, NamedTuple, Protocol
 
@@ -75,11 +73,11 @@ class Pages:
     metrics: Callable[[], tuple[bytes, str]]
     ready: Callable[[], tuple[bool, str]]
     failed: Callable[[Exception], None]
-    documents: Mapping[str, Callable[[], Callable[[], object]]] = field(default_factory=dict)
+    documents: Mapping[str, Callable[[], Callable[[], object]]] = frozendict()
     for_peers: Collection[str] = ()
     is_peer: Callable[[str], Awaitable[bool]] | None = None
-    posts: Mapping[str, Post] = field(default_factory=dict)
-    preparations: Mapping[str, Callable[[], Awaitable[None]]] = field(default_factory=dict)
+    posts: Mapping[str, Post] = frozendict()
+    preparations: Mapping[str, Callable[[], Awaitable[None]]] = frozendict()
 
 
 class _Page(NamedTuple):

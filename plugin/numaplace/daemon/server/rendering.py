@@ -1,7 +1,5 @@
 """Renders an expensive response once for all waiting clients, and limits the time spent on it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

@@ -8,8 +8,6 @@ and the daemon continues as its child:
     a container:        watchdog (PID 1; forwards signals and the exit code) ──> daemon
 """
 
-from __future__ import annotations
-
 import asyncio
 import faulthandler
 import os

@@ -15,8 +15,6 @@ This file runs in an interpreter of its own on every node. To stay small, it imp
 little of the standard library: ``json`` and ``threading`` alone would add 0.5 MiB.
 """
 
-from __future__ import annotations
-
 import _thread
 import ctypes
 import os

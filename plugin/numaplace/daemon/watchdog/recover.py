@@ -10,8 +10,6 @@ The watchdog (``daemon.watchdog``) runs this module in a new process, so that th
 load gRPC. This module imports none of the daemon's code, and reads no configuration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from pathlib import Path

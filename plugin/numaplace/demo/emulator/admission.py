@@ -5,8 +5,6 @@ Reimplements kubelet v1.37.2 ``pkg/kubelet/cm/topologymanager/scope.go`` (``admi
 (``callGetPreferredAllocationIfAvailable`` and the Allocate call of ``allocateContainerResources``).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 

@@ -12,8 +12,6 @@ The emulator has no scheduler, and does not call PreStartContainer. Unlike a kub
 wait for a plugin after a reboot, and does not remove a resource five minutes after its plugin has gone.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence

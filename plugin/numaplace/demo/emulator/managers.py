@@ -3,8 +3,6 @@
 If any container of a pod requests CPUs or memory, the emulator treats the pod as Guaranteed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from numaplace.core.managers.admission import NO_AFFINITY, Scope

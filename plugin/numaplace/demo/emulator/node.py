@@ -5,8 +5,6 @@ Reimplements kubelet v1.37.2 ``apis/podresources/server_v1.go`` (``List``, ``Get
 and ``GetActivePods``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
@@ -144,10 +142,9 @@ class Node:
     def _container(self, uid: PodUid, spec: ContainerSpec) -> podresources_pb2.ContainerResources:
         held = self.devices.held(uid, spec.name)
         entries = [
-            entry
+            *_device_entries(resource, one, [node for node in nodes if node >= 0])
             for resource, nodes_of_device in held.items()
             for one, nodes in nodes_of_device.items()
-            for entry in _device_entries(resource, one, [node for node in nodes if node >= 0])
         ]
         return podresources_pb2.ContainerResources(
             name=spec.name,

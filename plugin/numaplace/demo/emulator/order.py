@@ -1,7 +1,5 @@
 """Emulates the random order in which Go iterates over maps and sets, repeatably from a seed."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Sequence
 

@@ -12,8 +12,6 @@ back* to another connected plugin when one is gone. If ``falls_back`` is false, 
 ``connectClient`` and ``runClient`` of v1.36.8, which ``core.attaching`` explains.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The emulator's PodResources service. With ``Faults``, calls can be delayed, failed or rate-limited."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable

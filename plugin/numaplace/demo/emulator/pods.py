@@ -4,8 +4,6 @@ Reimplements kubelet v1.37.2 ``apis/pods/server.go`` (``ListPods``). A pod is li
 until its deletion. Pods are sorted by UID.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable

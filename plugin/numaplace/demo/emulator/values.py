@@ -1,7 +1,5 @@
 """The emulator's input (node, pods, faults) and output (admissions, calls)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
@@ -33,8 +31,8 @@ class EmulatedNode:
     """
 
     topology: NumaTopology
-    memory_bytes: Mapping[int, int] = field(default_factory=dict)
-    hugepages_bytes: Mapping[ResourceName, Mapping[int, int]] = field(default_factory=dict)
+    memory_bytes: Mapping[int, int] = frozendict()
+    hugepages_bytes: Mapping[ResourceName, Mapping[int, int]] = frozendict()
     reserved_cpus: frozenset[int] = frozenset()
     static_cpus: bool = True
     static_memory: bool = True
@@ -51,10 +49,10 @@ class ContainerSpec:
     """
 
     name: str
-    devices: Mapping[ResourceName, int] = field(default_factory=dict)
+    devices: Mapping[ResourceName, int] = frozendict()
     cpus: int = 0
     memory_bytes: int = 0
-    hugepages_bytes: Mapping[ResourceName, int] = field(default_factory=dict)
+    hugepages_bytes: Mapping[ResourceName, int] = frozendict()
     restart_policy: Literal["", "Always"] = ""
 
 
@@ -70,7 +68,7 @@ class PodSpec:
     name: str
     containers: tuple[ContainerSpec, ...]
     init_containers: tuple[ContainerSpec, ...] = ()
-    annotations: Mapping[str, str] = field(default_factory=dict)
+    annotations: Mapping[str, str] = frozendict()
     uid: str = ""
     controller_kind: str = ""
 
@@ -111,8 +109,8 @@ class Faults:
     which the method fails, and ``delays_seconds`` has the delay before its response.
     """
 
-    errors: Mapping[KubeletMethod, str] = field(default_factory=dict)
-    delays_seconds: Mapping[KubeletMethod, float] = field(default_factory=dict)
+    errors: Mapping[KubeletMethod, str] = frozendict()
+    delays_seconds: Mapping[KubeletMethod, float] = frozendict()
     rate_limit: RateLimit | None = None
 
 
@@ -173,10 +171,10 @@ class AdmissionResult:
     reason: str = ""
     message: str = ""
     calls: tuple[Call, ...] = ()
-    containers: Mapping[str, Mapping[ResourceName, tuple[DeviceId, ...]]] = field(default_factory=dict)
-    edits: Mapping[str, Mapping[ResourceName, ContainerEdits]] = field(default_factory=dict)
-    cpus: Mapping[str, frozenset[int]] = field(default_factory=dict)
-    memory: Mapping[str, tuple[MemoryBlock, ...]] = field(default_factory=dict)
+    containers: Mapping[str, Mapping[ResourceName, tuple[DeviceId, ...]]] = frozendict()
+    edits: Mapping[str, Mapping[ResourceName, ContainerEdits]] = frozendict()
+    cpus: Mapping[str, frozenset[int]] = frozendict()
+    memory: Mapping[str, tuple[MemoryBlock, ...]] = frozendict()
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,5 @@
 """Waits until a condition on the emulator's state holds."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

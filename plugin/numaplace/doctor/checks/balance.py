@@ -1,7 +1,5 @@
 """Checks the result of the goal ``spread``, whatever has kept pods from following it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.core.model.marker import OPT_OUT

@@ -3,8 +3,6 @@
 Placement works without the API server, so no finding here has the level ``problem``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.api.node_resource_topology import PublisherStatus

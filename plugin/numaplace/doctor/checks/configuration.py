@@ -1,7 +1,5 @@
 """Checks the configuration: whether it has resources to serve, and whether its strategy has any effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.config.checks import NO_RESOURCES

@@ -5,8 +5,6 @@ CPUs from the lowest NUMA nodes first, so the strategy ``least-allocated`` may s
 ``docs/internals/results.md``, "VF pods", has measurements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.config.read import KubeletSettings

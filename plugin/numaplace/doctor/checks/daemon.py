@@ -1,7 +1,5 @@
 """Checks the running daemon, by its ``/readyz`` and ``/metrics`` endpoints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace import __version__

@@ -1,7 +1,5 @@
 """Reports the pods whose label for exclusive CPUs is missing, has no effect, or has changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from numaplace.api.nri import HintedPod

@@ -3,8 +3,6 @@
 The scheduler uses the labels only to rank nodes, so no finding has the level ``problem``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.api.fit_labels import FitLabelsStatus

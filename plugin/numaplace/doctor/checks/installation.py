@@ -13,8 +13,6 @@ check has no findings. A node without a daemon has no report of its own, so its 
 of all other nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.api.turn import WAIT_LABEL

@@ -1,7 +1,5 @@
 """What the kubelet's own configuration means for numaplace, and whether a kubelet would start with it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.config.gates import is_openshift

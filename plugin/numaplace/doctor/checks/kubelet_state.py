@@ -1,7 +1,5 @@
 """Checks whether the state files of the CPU and memory managers would keep the kubelet from starting."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.config.start_up import HostMachine, state_problems

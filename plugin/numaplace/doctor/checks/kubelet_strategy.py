@@ -4,8 +4,6 @@ From 1.38, the Topology Manager can follow a strategy itself (KEP-6007). The fin
 that are equivalent to numaplace's strategy and weights.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.config.read import KubeletSettings

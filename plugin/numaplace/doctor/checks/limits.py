@@ -1,7 +1,5 @@
 """System limits that matter to a daemon which watches files and serves sockets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.doctor.facts import Facts

@@ -1,7 +1,5 @@
 """Checks the machine's NUMA nodes, and how devices and hugepages are distributed over them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.config.accept import accepted

@@ -1,7 +1,5 @@
 """Checks whether the machine has too many NUMA nodes for the settings of numaplace or the kubelet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.config.read import KubeletSettings

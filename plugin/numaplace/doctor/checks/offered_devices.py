@@ -1,7 +1,5 @@
 """Compares the devices that each entry of ``resources`` selects with the other entries' and the kubelet's."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
 from numaplace.adapters.host.hardware_ids import by_hardware, cards_of_shares

@@ -11,8 +11,6 @@ These are the signs of another plugin, from strongest to weakest:
 Device ids alone prove nothing, because every plugin names VFs by PCI address and NVIDIA's GPUs by UUID.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from numaplace.adapters.host.hardware_ids import cards_of_shares

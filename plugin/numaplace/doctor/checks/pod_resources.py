@@ -1,7 +1,5 @@
 """Checks the kubelet's PodResources API, from which numaplace reads the node's current allocations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.adapters.kubelet.calls import TOO_LARGE

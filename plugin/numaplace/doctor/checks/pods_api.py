@@ -1,7 +1,5 @@
 """Checks the kubelet's Pods API, from which numaplace learns the pods' requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.config.schema import ClusterMode

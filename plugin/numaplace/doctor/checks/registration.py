@@ -1,7 +1,5 @@
 """Checks the kubelet's device-plugin directory and its socket, which numaplace needs in order to register."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.doctor.facts import DirectoryFact, Facts, PathKind

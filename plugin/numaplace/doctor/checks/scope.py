@@ -3,8 +3,6 @@
 That can happen under the Topology Manager scope ``container``, which aligns each container separately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.core.model.names import Strategy

@@ -1,7 +1,5 @@
 """Checks whether pods like the running ones stall the kubelet (``core.prediction.merge_cost``)."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 

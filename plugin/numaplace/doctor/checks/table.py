@@ -1,7 +1,5 @@
 """All checks by name, in the order in which their findings are shown."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 These environment variables describe the topology of a container's GPUs (docs/variables.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from numaplace.doctor.facts import DaemonFact

@@ -1,7 +1,5 @@
 """Checks that a weight for memory or hugepages has a score to weigh."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.config.schema import Config, NriMode

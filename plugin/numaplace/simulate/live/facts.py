@@ -1,7 +1,5 @@
 """The facts about a live node from which its scenario file is written."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -31,7 +29,7 @@ class KubeletFacts:
     says why the Node cannot be read.
     """
 
-    document: Mapping[str, Any] = field(default_factory=dict)
+    document: Mapping[str, Any] = frozendict()
     source: str = ""
     problem: str = ""
     policy: str = ""
@@ -57,7 +55,7 @@ class LiveNode:
 
     view: NodeView
     cpu_topology: CpuTopology | None = None
-    specs: Mapping[PodKey, Pod] = field(default_factory=dict)
-    places: PlacesByResource = field(default_factory=dict)
+    specs: Mapping[PodKey, Pod] = frozendict()
+    places: PlacesByResource = frozendict()
     kubelet: KubeletFacts = field(default_factory=KubeletFacts)
     config: Config | None = None

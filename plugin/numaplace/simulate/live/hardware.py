@@ -1,7 +1,5 @@
 """Writes the ``node`` section of a live node's scenario: its NUMA nodes, CPUs and devices."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any

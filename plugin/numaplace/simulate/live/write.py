@@ -5,8 +5,6 @@ that state, the settings are inferred from the PodResources API instead. A comme
 remaining difference.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

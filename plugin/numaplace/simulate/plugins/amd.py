@@ -11,8 +11,6 @@ Each pair of partitions has a *cost* that grows with their distance, and a set c
 first candidate with the lowest cost wins, so ties go to the lowest PCI addresses.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Iterator, Sequence
@@ -51,7 +49,7 @@ def choose(pool: Pool, call: PreferredCall) -> Sequence[DeviceId]:
             by_card.setdefault(pool.card_of(device.id), []).append(device.id)
     cards = sorted(by_card.values(), key=len)
     if len(cards) > MAX_EXACT_GPUS:
-        return grown([one for card in cards for one in card], call.must_include, call.size, link=link)
+        return grown([*card for card in cards], call.must_include, call.size, link=link)
     candidates = _candidates(cards, call.must_include, call.size)
     return max(candidates, key=lambda chosen: score_of(chosen, link), default=call.must_include)
 

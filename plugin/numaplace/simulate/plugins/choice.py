@@ -1,7 +1,5 @@
 """Simulates how devices are chosen without numaplace, with models of the vendors' device plugins."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ The plugin can advertise each card as several devices, called *shares* here. It 
 cards, and takes them in the order in which the kubelet lists them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from numaplace.core.managers.devices import PreferredCall

@@ -1,7 +1,5 @@
 """Scores a set of GPUs by adding up the scores of the links between all pairs in the set."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import combinations
 

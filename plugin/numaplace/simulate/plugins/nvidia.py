@@ -12,8 +12,6 @@ division into pairs is ``a c`` and ``b d``, and the response is ``b d``.
 A *share* is a part of a card, such as a time slice. The plugin takes each share from the least busy card.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cache, lru_cache

@@ -1,7 +1,5 @@
 """The facts that a vendor's plugin knows about the devices of one resource."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

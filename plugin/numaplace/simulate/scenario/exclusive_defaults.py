@@ -3,8 +3,6 @@
 The chart's template ``numaplace.goal.config`` and ``config.values`` have the same rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

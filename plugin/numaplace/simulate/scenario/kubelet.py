@@ -5,8 +5,6 @@ daemon. Three rules are special to scenarios: strings need no quotes, settings t
 not read may have any value, and a misspelt key is an error.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -80,7 +78,7 @@ def read_kubelet(
     ``sources`` are the ``kubelet`` section and any further documents with settings, as (key, content).
     """
     before = problems.total
-    parts = [part for key, node in sources for part in _parts(key, node, problems)]
+    parts = [*_parts(key, node, problems) for key, node in sources]
     if not parts:
         return ScenarioKubelet(minor=minor)
     try:

@@ -1,7 +1,5 @@
 """Loads a scenario file, or reports all its problems, each with the file, line, key and allowed values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ The *marker* is a mock device that a pod requests, so that steering can influenc
 (``core.steering``). Real manifests lack it, because the chart's admission policy adds it to each new pod.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from numaplace.core.model.marker import needs_marker

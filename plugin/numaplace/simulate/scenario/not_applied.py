@@ -4,8 +4,6 @@ On a real cluster, such input could change the result. So every ignored object g
 known to have no effect. The note says which object to supply instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import product
 

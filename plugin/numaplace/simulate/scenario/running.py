@@ -4,8 +4,6 @@ A pod is written as in a ``create`` step. Its additional list ``holds`` names th
 devices that are allocated to each container.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Reads a scenario's ``steps`` section, in which pods come and go, and devices fail and recover."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

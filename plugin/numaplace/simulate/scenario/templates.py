@@ -8,8 +8,6 @@ controllers, so a note shows the user the resulting counts.
 A template is a PodTemplateSpec, with ``metadata`` and ``spec``, or a *bare* PodSpec, as in KServe and Grove.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 One run shows one possible outcome; many runs show how likely each is.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

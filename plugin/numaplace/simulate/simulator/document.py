@@ -1,7 +1,5 @@
 """Converts a simulation's results to the JSON document of ``numaplace simulate -o json``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

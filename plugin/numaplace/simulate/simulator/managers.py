@@ -1,7 +1,5 @@
 """Builds the policies of the kubelet's Topology, CPU and memory managers from a scenario's settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 

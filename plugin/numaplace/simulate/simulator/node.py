@@ -1,7 +1,5 @@
 """The simulated node: the kubelet's managers with their current state, and what they have allocated."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
@@ -259,7 +257,7 @@ class SimulatedNode:
             yield CPU, self._per_node(allocatable), self._per_node(self._exclusive_cpus & allocatable)
         if self.memory_policy.allocatable():
             nodes = self.memory.state.machine.nodes
-            for type_ in sorted({type_ for node in nodes.values() for type_ in node.tables}):
+            for type_ in sorted({*node.tables for node in nodes.values()}):
                 tables = {id_: node.table(type_) for id_, node in nodes.items()}
                 yield (
                     type_,

@@ -4,8 +4,6 @@ This module calls ``core.pinning.lifecycle`` at the same moments as the daemon d
 memory and devices each container of a pod should get. The *ledger* records the assigned CPUs and memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
@@ -143,7 +141,7 @@ class PinningPlugin(PreferredPlugin):
         return tuple(_with_devices(use, node, devices) for use in node.use())
 
     def _devices(self, node: SimulatedNode, pod: Pod) -> Devices:
-        names = {name for container in pod.in_order for name in container.limits}
+        names = {*container.limits for container in pod.in_order}
         return {
             name: ResourceDevices(
                 node.hardware(name),

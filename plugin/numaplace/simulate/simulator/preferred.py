@@ -4,8 +4,6 @@ The daemon reads allocations from the PodResources API, and pod requests from th
 from the simulated managers and the scenario, so they are always complete and current.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Rewrites a simulator scenario to start with an empty node, so that its running pods are placed anew."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from numaplace.core.model.names import CPU, MEMORY

@@ -4,10 +4,8 @@ To *steer* is to publish some devices without their NUMA nodes, so that the kube
 (``core.steering``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from numaplace.core.managers.admission import Decision
 from numaplace.core.model.mask import nodes_of
@@ -31,7 +29,7 @@ class HeldDevices:
 
     @property
     def nodes(self) -> tuple[int, ...]:
-        return tuple(sorted({node for nodes in self.nodes_of_each for node in nodes}))
+        return tuple(sorted({*nodes for nodes in self.nodes_of_each}))
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,11 +59,11 @@ class ContainerResult:
     cpu_nodes: tuple[int, ...] = ()
     memory: tuple[MemoryBlock, ...] = ()
     unbound_memory: bool = False
-    devices: Mapping[ResourceName, HeldDevices] = field(default_factory=dict)
-    placements: Mapping[ResourceName, Placement] = field(default_factory=dict)
+    devices: Mapping[ResourceName, HeldDevices] = frozendict()
+    placements: Mapping[ResourceName, Placement] = frozendict()
     pairs: tuple[Pair, ...] = ()
     lacking: tuple[str, ...] = ()
-    variables: Mapping[str, str] = field(default_factory=dict)
+    variables: Mapping[str, str] = frozendict()
     with_preference: frozenset[ResourceName] = frozenset()
 
     @property
@@ -75,7 +73,7 @@ class ContainerResult:
         A device can belong to several NUMA nodes. If the container's other resources are on some of these
         NUMA nodes, the device adds no further NUMA node. Otherwise all of the device's NUMA nodes count.
         """
-        each = [nodes for held in self.devices.values() for nodes in held.nodes_of_each]
+        each = [*held.nodes_of_each for held in self.devices.values()]
         touched = {*self.cpu_nodes, *(nodes[0] for nodes in each if len(nodes) == 1)}
         touched.update(node for block in self.memory if block.size_bytes for node in block.nodes)
         home = touched or set(() if self.affinity is None else nodes_of(self.affinity))

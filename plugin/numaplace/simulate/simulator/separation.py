@@ -6,8 +6,6 @@ sends the second container to another NUMA node. That is unwanted if the two con
 example.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from numaplace.core.managers.admission import Scope

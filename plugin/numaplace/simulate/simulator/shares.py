@@ -5,8 +5,6 @@ to that NUMA node. The entry takes the free CPUs and devices with the lowest ids
 that NUMA node alone, so the memory manager will not use that NUMA node for an allocation that spans several.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from numaplace.core.managers.cpu.bits import cpus_of

@@ -1,7 +1,5 @@
 """Computes a simulated container's ``NUMAPLACE_GPU_*`` environment variables (``core.variables``)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Reads the attributes of XML elements, for lstopo's and NCCL's formats."""
 
-from __future__ import annotations
-
 import re
 from xml.etree.ElementTree import Element
 

@@ -1,7 +1,5 @@
 """The data types that describe a machine. The reader of each topology file format returns them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -63,9 +61,9 @@ class Hardware:
     nodes: tuple[NumaNode, ...]
     devices: tuple[PciDevice, ...]
     notes: tuple[str, ...] = ()
-    distances: Mapping[tuple[int, int], int] = field(default_factory=dict)
+    distances: Mapping[tuple[int, int], int] = frozendict()
     cpu_groups: CpuGroups = field(default_factory=CpuGroups)
-    links: Mapping[frozenset[str], int] = field(default_factory=dict)
+    links: Mapping[frozenset[str], int] = frozendict()
 
     def of_kind(self, kind: DeviceKind) -> list[PciDevice]:
         return [device for device in self.devices if device.kind is kind]

@@ -5,8 +5,6 @@ host bridge is a child of the nearest such object, for example a CPU package. Fu
 are nested below the host bridge, as in sysfs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import product
@@ -125,7 +123,7 @@ class _Reader:
         return {}
 
     def _numbers(self, matrix: Element, tag: str) -> list[int]:
-        words = [word for element in matrix.findall(tag) for word in (element.text or "").split()]
+        words = [*(element.text or "").split() for element in matrix.findall(tag)]
         for word in words:
             if not re.fullmatch("[0-9]{1,20}", word):
                 raise invalid(f"{self._source}: <distances2>: <{tag}>", word, expected="a whole number")

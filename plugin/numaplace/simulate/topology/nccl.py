@@ -4,8 +4,6 @@ In a virtual machine that hides the PCI tree, the daemon reads such a file as it
 module gives the devices the same PCI paths as the daemon does.
 """
 
-from __future__ import annotations
-
 from xml.etree.ElementTree import Element
 
 from numaplace.adapters.host.places import kind_of_class

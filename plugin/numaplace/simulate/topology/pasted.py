@@ -1,7 +1,5 @@
 """Splits a program's pasted output into lines of words, and removes terminal codes and Markdown markup."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reads a topology file, and detects its format from its content."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from pathlib import Path
@@ -73,6 +71,6 @@ def _only_xml(text: str, root: str) -> str:
 def _check_depth(top: Element, source: str) -> None:
     level = [top]
     for _ in range(_MAX_DEPTH):
-        level = [child for element in level for child in element]
+        level = [*element for element in level]
     if level:
         raise TopologyError((f"{source}: is nested too deeply: expected at most {_MAX_DEPTH} levels",))

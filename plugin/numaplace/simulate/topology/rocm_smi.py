@@ -17,8 +17,6 @@ Two of its sections matter::
 ``--showtoponuma`` prints only the second section.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from itertools import combinations

@@ -7,8 +7,6 @@ NVSwitches there. Second, its PCIe link has only two lanes, whereas a ConnectX-7
 more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

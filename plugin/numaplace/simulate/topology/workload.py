@@ -7,8 +7,6 @@ small pods leave a good set of GPUs for a large pod.
 In the notes, a pod is *split* if it uses more NUMA nodes than it needs (``core.state.misaligned``).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Facts that the file lacks are assumed, and the scenario has a note for each assumption.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import combinations, count, islice, product
@@ -61,7 +59,7 @@ def scenario_of(hardware: Hardware, *, source: str) -> TopologyScenario:
         "placement": {"goal": workload.goal},
         "steps": _steps(workload.pods),
     }
-    devices = [device for some in workload.resources.values() for device in some]
+    devices = [*some for some in workload.resources.values()]
     notes = list(hardware.notes)
     if len(hardware.nodes) > 2 and not node["distances"]:
         notes.append("Assuming equal distances between the NUMA nodes.")

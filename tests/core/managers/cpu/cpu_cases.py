@@ -1,7 +1,5 @@
 """Read the CPU manager's cases: CPU lists, machines, policies, states and pods from data."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The static policy's options, and the policies by name: what is taken and what is refused, in words."""
 
-from __future__ import annotations
-
 import pytest
 from cpu_cases import container, pod, regular
 from numaplace.core.managers.cpu.options import (

@@ -1,7 +1,5 @@
 """What holds on every machine, under every option, for every mix of pods."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

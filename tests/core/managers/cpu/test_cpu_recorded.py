@@ -7,8 +7,6 @@ shared pool after ``remove``; ``!`` and the reason of a refusal. Or what happene
 to start with these options, or it never answered (``endless``).
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What init containers leave, what comes back when containers end, and how full the hints say a node is."""
 
-from __future__ import annotations
-
 import pytest
 from cpu_cases import TOPOLOGIES, container, cpus, pod, regular
 from numaplace.core.managers.cpu.bits import cpu_list

@@ -1,7 +1,5 @@
 """The kubelet's own test tables for the CPU manager, and public reports, as data."""
 
-from __future__ import annotations
-
 import pytest
 from cpu_cases import (
     TOPOLOGIES,

@@ -5,8 +5,6 @@ where missing limits equal the requests. A block is ``[type, bytes, [nodes]]``. 
 number of its mask, followed by ``p`` if it is preferred; ``any`` stands for no affinity.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from pathlib import Path

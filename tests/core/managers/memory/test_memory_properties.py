@@ -1,7 +1,5 @@
 """What holds for every machine and every order of pods."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import count
 

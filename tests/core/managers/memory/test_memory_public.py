@@ -1,7 +1,5 @@
 """Publicly reported cases, replayed as users met them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

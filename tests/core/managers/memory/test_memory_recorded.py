@@ -4,8 +4,6 @@ Recorded from kubelet v1.37.2: ``memorymanager.NewPolicyStatic`` with ``state.Ne
 of one scenario: every hint list, every refusal, and at the end all blocks and the whole machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

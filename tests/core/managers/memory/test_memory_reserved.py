@@ -1,7 +1,5 @@
 """``reservedMemory`` as the kubelet accepts it or exits over it."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

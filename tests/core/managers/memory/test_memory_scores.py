@@ -1,7 +1,5 @@
 """Scores of memory hints (KEP-6007) and reporting."""
 
-from __future__ import annotations
-
 import pytest
 from memory_cases import one_container_pod
 from numaplace.core.managers.memory.machine import machine_memory

@@ -4,8 +4,6 @@ Left out: rows that need the gate PodLevelResourceManagers, other operations tha
 validation of a checkpoint, and mocked policies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The entries of ResourceSlices as devices: NUMA node, resource name, and one device per card."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import tracemalloc

@@ -1,7 +1,5 @@
 """The words of Events, and that an Event says what List showed, whoever chose it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

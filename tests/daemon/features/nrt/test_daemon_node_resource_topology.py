@@ -1,7 +1,5 @@
 """Schedulers are told what is free on each NUMA node, as soon as it changes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

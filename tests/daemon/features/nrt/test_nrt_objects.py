@@ -1,7 +1,5 @@
 """The object that schedulers read: one for each node, with one producer."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 from functools import partial

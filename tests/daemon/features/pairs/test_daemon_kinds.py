@@ -1,7 +1,5 @@
 """GPUs of KubeVirt's plugins and Gaudi's lead their VFs, although their names and ids are unusual."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 

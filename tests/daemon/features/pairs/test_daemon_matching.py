@@ -1,7 +1,5 @@
 """The daemon on servers with PCIe switches: what only its specs, its relay, its Events and NRI show."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """GPU and NIC under one PCIe switch, from the host's sysfs to the page, the Event's data and the metric."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import AsyncIterator

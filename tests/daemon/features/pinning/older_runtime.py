@@ -1,7 +1,5 @@
 """A node whose runtime loses a starting container's updates, and takes no unsolicited ones."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from dataclasses import replace
 

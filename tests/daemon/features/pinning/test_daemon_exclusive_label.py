@@ -3,8 +3,6 @@
 The node has two NUMA nodes with 7 assignable CPUs, 32 GiB and 8 VFs each.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

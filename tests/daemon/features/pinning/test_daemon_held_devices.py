@@ -3,8 +3,6 @@
 Ties go to NUMA node 0, so the devices to follow are on NUMA node 1.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

@@ -1,7 +1,5 @@
 """The balance of a node on which numaplace assigns the CPUs, from its daemon's ``/state``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import msgspec

@@ -1,7 +1,5 @@
 """Mode exclusive on a runtime that loses a starting container's updates, without a second connection."""
 
-from __future__ import annotations
-
 import random
 from contextlib import AsyncExitStack
 

@@ -1,7 +1,5 @@
 """Mode exclusive: numaplace is the node's CPU manager, and CPUs are on the NUMA node of the devices."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from dataclasses import replace

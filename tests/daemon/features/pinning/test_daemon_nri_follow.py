@@ -1,7 +1,5 @@
 """Mode follow: containers run on the CPUs of their devices' NUMA nodes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """No update reaches a container whose GPUs only NVIDIA's legacy hook has granted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

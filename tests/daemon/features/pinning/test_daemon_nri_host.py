@@ -1,7 +1,5 @@
 """NRI on real machines: the pods' cgroup, CPU hotplug, isolated CPUs, NUMA nodes without CPUs, CFS quota."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace

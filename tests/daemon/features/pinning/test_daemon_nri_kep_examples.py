@@ -1,7 +1,5 @@
 """KEP-6007's worked examples on a stock kubelet: the daemon puts pods where the KEP does."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -3,8 +3,6 @@
 The node has two NUMA nodes with 7 assignable CPUs each.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Mode exclusive: how long a container holds its CPUs, what entitles it, and how a lack is reported."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@ The node has two NUMA nodes with 7 assignable CPUs, 32 GiB, 8 VFs and 4 GPUs eac
 memory, so that the cpusets show where it was planned.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """A second NRI connection delivers the updates whose delay harms a container, and stalls no node."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 

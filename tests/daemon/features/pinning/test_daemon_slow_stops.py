@@ -1,7 +1,5 @@
 """A new NRI connection waits for stopping containers, so none opens beside a slowly terminating pod."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """Exclusive CPUs over the lives of many containers, in a runtime that does what the plugin answers."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterable, Mapping

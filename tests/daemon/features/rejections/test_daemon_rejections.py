@@ -1,7 +1,5 @@
 """The Event for a rejected pod, and ``explain -f`` against a running daemon."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """Vendors' device plugins, as personas, behind the relay."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

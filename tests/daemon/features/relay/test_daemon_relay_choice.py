@@ -1,7 +1,5 @@
 """How the relay calls GetPreferredAllocation of a vendor's plugin that is slow, broken or restarting."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

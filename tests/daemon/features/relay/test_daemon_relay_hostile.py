@@ -1,7 +1,5 @@
 """Device plugins that do what none should: the kubelet and the other plugins do not notice."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

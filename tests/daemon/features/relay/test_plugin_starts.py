@@ -1,7 +1,5 @@
 """Attaching waits for the kubelet's plugin watcher only where that may register a plugin once more."""
 
-from __future__ import annotations
-
 import os
 import socket
 import time

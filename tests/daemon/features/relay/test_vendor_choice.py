@@ -1,7 +1,5 @@
 """Behind the relay, the vendor's plugin chooses and the strategy breaks its ties."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

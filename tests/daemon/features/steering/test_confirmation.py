@@ -1,7 +1,5 @@
 """The kubelet may be some lists behind: what it goes by is read back before a set counts."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Whatever happens in whatever order: no exception, and nothing withheld without knowing the state."""
 
-from __future__ import annotations
-
 import asyncio
 
 from effort import examples

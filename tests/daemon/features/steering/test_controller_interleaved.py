@@ -1,7 +1,5 @@
 """Events while the controller waits: its earlier reports and device lists must not stay in force wrongly."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The daemon denies the replacements of a pod that it allowed in doubt, and that the kubelet rejected."""
 
-from __future__ import annotations
-
 import os
 import socket
 import time

@@ -1,7 +1,5 @@
 """A stock Topology Manager that follows the strategy, because of what ListAndWatch publishes."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from pathlib import Path

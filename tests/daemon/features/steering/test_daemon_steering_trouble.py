@@ -1,7 +1,5 @@
 """What goes wrong around steering: refused pods, a kubelet that restarts, lists that are not taken."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Steering on a kubelet of a version that was not tested."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 The memory manager then rejects a pod that seems to fit. That costs one failed pod, not one after another.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from dataclasses import replace

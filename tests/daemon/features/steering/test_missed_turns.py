@@ -1,7 +1,5 @@
 """A marked pod that has no turn gets the Event ``NUMANotSteered``, unless there was nothing to steer."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 

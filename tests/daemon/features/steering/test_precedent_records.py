@@ -1,7 +1,5 @@
 """Which rejected pods become precedents, and when a precedent is renewed or forgotten."""
 
-from __future__ import annotations
-
 import math
 from types import SimpleNamespace
 from unittest import mock

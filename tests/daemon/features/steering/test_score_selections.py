@@ -1,7 +1,5 @@
 """KEP-6007's counter rises once for each decision of the Topology Manager that steering has changed."""
 
-from __future__ import annotations
-
 import pytest
 from daemon_site import GPU, VF
 from gated_site import bind, box, ended, gated, spec

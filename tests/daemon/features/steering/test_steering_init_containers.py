@@ -1,7 +1,5 @@
 """Init containers, which List does not show, under steering: what they hold goes on to the next container."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock
 
 import pytest

@@ -1,7 +1,5 @@
 """A container that a vendor's plugin holds up, while other pods come and go."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

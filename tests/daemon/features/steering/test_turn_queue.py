@@ -1,7 +1,5 @@
 """Bursts with the binding gate: pods are planned ahead, and no surprise costs a pod its admission."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

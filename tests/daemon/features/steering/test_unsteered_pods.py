@@ -1,7 +1,5 @@
 """The running pods that the daemon reports as not steered, or as lacking the marker."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The variables in each order of the kubelet's calls, through NRI, and after failures."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

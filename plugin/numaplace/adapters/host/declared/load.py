@@ -16,8 +16,6 @@
         annotations: {}
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

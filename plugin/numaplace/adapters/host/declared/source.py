@@ -1,7 +1,5 @@
 """The device source ``declared``, which offers the devices that a YAML file lists."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -8,8 +8,6 @@ as its id. Each further partition has the name of its platform device: ``amdgpu_
 ``amdgpu_xcp.<n>`` with newer drivers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -8,8 +8,6 @@ If a GPU has SR-IOV virtual functions (VFs), numaplace offers the VFs instead of
 does.
 """
 
-from __future__ import annotations
-
 from numaplace.adapters.host.files import exists
 from numaplace.adapters.host.gpu.vendor import NO_DRM_NODE, GpuHost, GpuVendor, Unit, drm_nodes, watch_drm
 from numaplace.adapters.host.pci import PciFunction

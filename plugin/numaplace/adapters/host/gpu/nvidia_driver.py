@@ -1,7 +1,5 @@
 """Reads what ``core.pinning.gpu_access`` needs to know about a node's NVIDIA GPUs."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 A *device source* finds one resource's devices on the host (``adapters.host.scan``).
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from numaplace.adapters.host.files import existing_directories

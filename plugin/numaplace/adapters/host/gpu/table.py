@@ -1,7 +1,5 @@
 """The GPU vendors by name."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from numaplace.adapters.host.gpu.amd import AMD

@@ -1,7 +1,5 @@
 """The interface of a GPU vendor's module, and helpers that the modules share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

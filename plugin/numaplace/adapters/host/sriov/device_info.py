@@ -5,8 +5,6 @@ network-attachment-definition-client). They have the same fields as the files th
 ``StoreDeviceInfoFile``.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable, Set

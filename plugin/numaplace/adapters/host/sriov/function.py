@@ -4,8 +4,6 @@ A *network function* is either an SR-IOV virtual function (VF) or a whole networ
 physical function (PF), which is read too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

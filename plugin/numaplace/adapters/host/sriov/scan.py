@@ -1,7 +1,5 @@
 """The device source ``sriov``, which scans the PCI bus for VFs and whole network cards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
@@ -172,7 +170,7 @@ class SriovSource:
                 )
 
     def _warnings(self) -> tuple[str, ...]:
-        present = {name for pf in self._pfs.values() for name in pf.names}
+        present = {*pf.names for pf in self._pfs.values()}
         known = ", ".join(sorted(present)) or "none"
         wanted = [entry.name for one in self._spec.selectors for entry in one.pf_names]
         absent = [name for name in wanted if name not in present]

@@ -1,7 +1,5 @@
 """The selectors of an SR-IOV resource, as they were read from the configuration."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from numaplace.config.yamlfile.names import PfSelector

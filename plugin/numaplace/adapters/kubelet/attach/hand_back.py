@@ -10,8 +10,6 @@ numaplace registers the plugin's socket on the plugin's behalf. As long as the k
 exit, an ``AttachRecord`` on the node tells any daemon to watch the plugin.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping

@@ -10,8 +10,6 @@ For the same reason, a link is kept after its daemon has exited and its ``Attach
 removed only when the kubelet has accepted a later link.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 from contextlib import suppress

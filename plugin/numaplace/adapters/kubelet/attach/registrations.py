@@ -6,8 +6,6 @@ resource ends, the kubelet closes the current client. The calls here replace or 
 ``core.attaching`` explains why. Failures raise ``PeerError`` or ``OSError``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Compares a configuration file with the running kubelet, which also applies flags and drop-in files."""
 
-from __future__ import annotations
-
 from numaplace.adapters.kubelet.config.read import KubeletSettings
 
 # Reserved amounts and feature gates are not compared. The kubelet computes them when it starts, so they can

@@ -5,8 +5,6 @@ Both programs hide their command line while they run, so it is read from their s
 has a file with one flag on each line.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

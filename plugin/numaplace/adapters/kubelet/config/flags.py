@@ -3,8 +3,6 @@
 A flag overrides the configuration file, as in the kubelet's function ``kubeletConfigFlagPrecedence``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest

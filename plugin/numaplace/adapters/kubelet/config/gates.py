@@ -7,8 +7,6 @@ tests check those values against the kubelet's own code. ``make e2e-kubelets`` c
 each tested version of the kubelet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 
 from numaplace.config.yamlfile.kubernetes_fields import names
@@ -258,7 +256,7 @@ def gates_of(minor: int) -> Set[str] | None:
     if minor + 1 not in _ADDED_IN:
         return None
     later = range(minor + 1, min(GATES) + 1)
-    removed, added = ({name for one in later for name in table[one]} for table in (_REMOVED_IN, _ADDED_IN))
+    removed, added = ({*table[one] for one in later} for table in (_REMOVED_IN, _ADDED_IN))
     return (_1_37.keys() | removed) - added
 
 

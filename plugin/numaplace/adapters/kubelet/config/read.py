@@ -8,11 +8,9 @@ kubeadm's default. If the caller names a file, but the running kubelet uses a di
 mean another kubelet. The running kubelet's flags are then ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -55,13 +53,13 @@ class KubeletSettings:
 
     policy: str = "none"
     scope: str = "container"
-    options: Mapping[str, str] = field(default_factory=dict)
+    options: Mapping[str, str] = frozendict()
     cpu_policy: str = "none"
-    cpu_options: Mapping[str, str] = field(default_factory=dict)
+    cpu_options: Mapping[str, str] = frozendict()
     memory_policy: str = "None"
     reserved_cpus: str = ""
     reserved_millicores: int = 0
-    gates: Mapping[str, bool] = field(default_factory=dict)
+    gates: Mapping[str, bool] = frozendict()
     minor: int = 0
 
     def alpha(self, gate: str) -> bool:
@@ -131,7 +129,7 @@ class KubeletFact:
     """
 
     settings: KubeletSettings | None = None
-    document: Mapping[str, Any] = field(default_factory=dict)
+    document: Mapping[str, Any] = frozendict()
     sources: tuple[str, ...] = ()
     problem: str = ""
     refused: bool = False

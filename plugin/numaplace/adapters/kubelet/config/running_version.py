@@ -3,8 +3,6 @@
 This works only where the kubelet's process is visible.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Callable

@@ -5,8 +5,6 @@ policies. The only checksum that is verified is ``dataChecksum``, because the ol
 release's Go types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ A kubelet does not start if a value has the wrong type. This module reimplements
 configuration decoder and of ``eviction.ParseThresholdConfig`` in kubelet v1.37.2.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any

@@ -5,8 +5,6 @@ configuration. The files of OpenShift, EKS, Talos, K3s and RKE2 contain only a p
 merges with its own defaults.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

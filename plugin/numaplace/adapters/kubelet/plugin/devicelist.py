@@ -1,7 +1,5 @@
 """Holds the device list of one resource, and passes each new list to all open ListAndWatch streams."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

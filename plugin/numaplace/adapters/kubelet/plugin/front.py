@@ -10,8 +10,6 @@ numaplace registers a symbolic link instead of its socket, and then points the l
 ``adapters.kubelet.attach.hand_back`` has the other steps that return the resource to the plugin.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import closing, suppress

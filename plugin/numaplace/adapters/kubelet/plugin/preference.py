@@ -1,7 +1,5 @@
 """Validates GetPreferredAllocation requests and responses, and supplies a response if the decision fails."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from numaplace.core.model.device import natural_key

@@ -28,8 +28,6 @@ The reasons for these steps:
   connects, and later checks whether they have changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """Converts the values of ``core.model.device`` to messages of the device plugin API (v1beta1)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """The gRPC server of one resource. Each registration with the kubelet gets a new server and socket."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable

@@ -15,8 +15,6 @@ Errors are handled according to their effect in the kubelet (``cm/devicemanager`
   unhealthy until the next registration. So when numaplace ends a stream, it sends no further message.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

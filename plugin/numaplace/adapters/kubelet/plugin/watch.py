@@ -4,8 +4,6 @@ inotify reports changes at once, and a poll every second covers those that it mi
 only wake the waiting tasks. Each task then checks the files itself, to see whether its condition is met.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable

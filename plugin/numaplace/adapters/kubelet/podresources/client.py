@@ -7,8 +7,6 @@ The kubelet limits all clients of the node together to 100 calls per second, in 
 not limit its own rate of calls. The module ``poller`` beside it does that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

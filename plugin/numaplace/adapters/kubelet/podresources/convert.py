@@ -15,8 +15,6 @@ so a pod has few forms, and the decoder remembers several of them. When a form i
 sorts the pod's devices and CPUs. Most unknown forms then turn out to be a known pod.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass, field
 from typing import cast
@@ -134,7 +132,7 @@ class ListDecoder:
             self._resources |= _resources_of(pod)
             if len(self._resources) > MAX_RESOURCES:
                 # The set still has the resources of forgotten pods.
-                self._resources = {name for kept in self._known.values() for name in _resources_of(kept.pod)}
+                self._resources = {*_resources_of(kept.pod) for kept in self._known.values()}
             _check_size(parts=self._parts, resources=len(self._resources))
         if len(known.forms) >= MAX_FORMS:
             del self._by_form[known.forms.pop(0)]

@@ -4,8 +4,6 @@ It reads ``list.json`` and ``allocatable.json`` from a directory at every call. 
 protobuf's JSON form.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

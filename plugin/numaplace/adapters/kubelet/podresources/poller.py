@@ -14,8 +14,6 @@ response of GetAllocatableResources.
   (``util.patience``).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace

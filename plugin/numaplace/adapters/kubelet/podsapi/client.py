@@ -8,8 +8,6 @@ The kubelet allows all clients together 100 calls per second, in bursts of 10, a
 API only when a pod's spec is missing.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from numaplace.adapters.kubelet.api import pods_pb2 as pb

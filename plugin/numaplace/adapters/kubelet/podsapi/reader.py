@@ -13,8 +13,6 @@ succeeded in time.
 "List" always means the List call of PodResources here, and not ListPods.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ These schedulers need extra settings to avoid the nodes on which a pod would be 
 spans more NUMA nodes than it needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from numaplace.core.scheduling.batch import BatchScheduler

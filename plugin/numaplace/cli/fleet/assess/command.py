@@ -6,8 +6,6 @@ each possible *setting*. A setting is a NUMA allocation strategy together with t
 strategy.
 """
 
-from __future__ import annotations
-
 import sys
 import textwrap
 from argparse import ArgumentParser
@@ -131,7 +129,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     named = arguments.strategy
     strategies = (GOALS.get(named) or Strategy(named),) if named else STRATEGIES
     releases = parse_releases(sys.stdin if arguments.daemons == "-" else (), source="--daemons -")
-    vendors = {vendor for group in groups.values() for vendor in group.vendors}
+    vendors = {*group.vendors for group in groups.values()}
     redirection = Redirection(tuple(sorted(vendors)), mixed)
     pace, assessed = Pace(console), []
     for kind in sorted(groups):

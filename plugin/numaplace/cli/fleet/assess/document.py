@@ -3,8 +3,6 @@
 ``docs/internals/json.md`` describes the keys.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from numaplace.cli.fleet.assess.replay import Assessed

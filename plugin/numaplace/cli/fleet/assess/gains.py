@@ -5,8 +5,6 @@ again on an empty simulated node (``simulate.assessment``). The *gain* is the di
 the setting and a replay without numaplace. ``core.state.measures`` defines the figures that are compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from numaplace.cli.fleet.assess.replay import Assessed

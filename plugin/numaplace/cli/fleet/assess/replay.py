@@ -5,8 +5,6 @@ Each node is replayed once for each possible *setting*. A setting is a NUMA allo
 enforce it. A *group* is a set of similar nodes.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Builds the ``helm upgrade`` command that ``assess`` prints last."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@
 turns off the *binding gate*, the webhook that announces a pod to its node's daemon before the pod is bound.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

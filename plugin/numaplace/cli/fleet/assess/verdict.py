@@ -6,8 +6,6 @@ explains *steering*, and ``replay.Redirection`` explains *redirected* plugins. T
 newer endpoint of a resource that another device plugin already serves (``core.attaching``).
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ A node *aligns* a pod if it takes the pod's resources from as few NUMA nodes as 
 answers come from each daemon's ``/state``. The planner is in ``core.scheduling.drain``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Mapping
 

@@ -3,8 +3,6 @@
 A container is *aligned* if its resources come from as few NUMA nodes as the hardware allows.
 """
 
-from __future__ import annotations
-
 import sys
 from argparse import ArgumentParser
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

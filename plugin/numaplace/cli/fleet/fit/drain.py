@@ -5,8 +5,6 @@ NUMA nodes as possible. If no node can be freed, the text gives the reasons. Thi
 commands.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -146,7 +144,7 @@ def plan_drain(
     for demand in demands:
         found = Planner(cluster, alignment, demand=demand).plan(in_the_way)
         if isinstance(found, Plan):
-            notes = [note for step in found.steps for note in _step_notes(step, cluster, alignment)]
+            notes = [*_step_notes(step, cluster, alignment) for step in found.steps]
             notes += _unsuitable_notes(cluster, demand, aligning=aligning)
             notes += _cluster_notes(found, listing, demand=demand)
             return Drain(found, demand.pod, notes, ("kubectl", *listing.kubectl_options))
@@ -185,7 +183,7 @@ def _step_notes(step: Step, cluster: Cluster, alignment: FleetAlignment) -> Iter
     requests = {
         node: step.group.replica.requests.aligned_on(nri=alignment.is_nri(node)) for node in step.room_on
     }
-    for doubt in sorted({doubt for node in requests for doubt in alignment.doubts(node, requests[node])}):
+    for doubt in sorted({*alignment.doubts(node, requests[node]) for node in requests}):
         yield f"For {step.group.owner}, {doubt}."
 
 

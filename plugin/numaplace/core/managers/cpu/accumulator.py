@@ -12,8 +12,6 @@ unequal (hybrid processors, offline CPUs), the kubelet can therefore assign CPUs
 those of another container. This code does the same, except where numaplace itself assigns the CPUs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import zip_longest
 
@@ -65,9 +63,8 @@ class Accumulator:
             free = self.free
             return self._order((node for node, bits in topology.numa.items() if free & bits), topology.numa)
         return [
-            node
+            *self._order(self._with_free(topology.numa_in_socket, socket), topology.numa)
             for socket in self.sorted_sockets()
-            for node in self._order(self._with_free(topology.numa_in_socket, socket), topology.numa)
         ]
 
     def sorted_sockets(self) -> list[int]:
@@ -79,9 +76,8 @@ class Accumulator:
                 (socket for socket, bits in topology.sockets.items() if free & bits), topology.sockets
             )
         return [
-            socket
+            *self._order(self._with_free(topology.sockets_in_numa, node), topology.sockets)
             for node in self.sorted_numa()
-            for socket in self._order(self._with_free(topology.sockets_in_numa, node), topology.sockets)
         ]
 
     def sorted_cores(self) -> list[int]:
@@ -91,15 +87,14 @@ class Accumulator:
             outer, nested = self.sorted_sockets(), topology.cores_in_socket
         else:
             outer, nested = self.sorted_numa(), topology.cores_in_numa
-        return [core for one in outer for core in self._order(self._with_free(nested, one), topology.cores)]
+        return [*self._order(self._with_free(nested, one), topology.cores) for one in outer]
 
     def sorted_uncore(self) -> list[int]:
         """Return the last-level caches with free CPUs (``sortAvailableUncoreCaches``)."""
         topology = self.topology
         caches = [
-            cache
+            *self._order(self._with_free(topology.uncore_in_numa, node), topology.uncore)
             for node in self.sorted_numa()
-            for cache in self._order(self._with_free(topology.uncore_in_numa, node), topology.uncore)
         ]
         return list(dict.fromkeys(caches)) if self.since_1_38 else caches
 
@@ -107,13 +102,13 @@ class Accumulator:
         """Return the free CPUs core by core. With ``spread``, return them socket by socket instead."""
         topology = self.topology
         if self._spread and self.since_1_38:
-            return [cpu for socket in self.sorted_sockets() for cpu in self._across_cores(socket)]
+            return [*self._across_cores(socket) for socket in self.sorted_sockets()]
         ids, level = (
             (self.sorted_sockets(), topology.sockets)
             if self._spread
             else (self.sorted_cores(), topology.cores)
         )
-        return [cpu for one in ids for cpu in ascending(self.free & level[one])]
+        return [*ascending(self.free & level[one]) for one in ids]
 
     def _across_cores(self, socket: int) -> list[int]:
         """Return the socket's free CPUs: first one CPU of each core, then a second CPU of each, and so on.

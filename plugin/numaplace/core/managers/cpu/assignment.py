@@ -3,8 +3,6 @@
 Sets of CPUs are bit masks here (``bits.py``). ``distribution.py`` distributes CPUs over NUMA nodes instead.
 """
 
-from __future__ import annotations
-
 from numaplace.core.managers.cpu.accumulator import Accumulator
 from numaplace.core.managers.cpu.refusal import CpuRefusal, too_few
 from numaplace.core.managers.cpu.topology import CpuTopology

@@ -3,8 +3,6 @@
 The CPU manager works on these integers, and converts them to sets of CPU ids only for its callers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 

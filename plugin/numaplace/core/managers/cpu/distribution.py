@@ -18,8 +18,6 @@ Upstream sums floats in the random order of a Go map, and this code in a fixed o
 the last bits, which rounding to thousandths hides.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

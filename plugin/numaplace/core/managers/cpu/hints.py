@@ -1,7 +1,5 @@
 """The static policy's topology hints. Follows kubelet ``generateCPUTopologyHints``; scores as in KEP-6007."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """The CPU manager's static policy options. Follows kubelet v1.37.2 ``cpumanager/policy_options.go``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 

@@ -1,9 +1,7 @@
 """The CPU manager's policies by name. Follows kubelet ``cpu_manager.go`` and ``policy_none.go``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Protocol
 
 from numaplace.core.managers.cpu.options import CpuPolicyOptions, check_cpu_options, parse_cpu_options
@@ -68,7 +66,7 @@ class CpuPolicyConfig:
     ``reservedSystemCPUs``. ``minor`` is the kubelet's minor version, 0 if it is not known.
     """
 
-    options: Mapping[str, str] = field(default_factory=dict)
+    options: Mapping[str, str] = frozendict()
     reserved_millicores: int = 0
     reserved_cpus: frozenset[int] = frozenset()
     topology_manager_policy: str = PolicyName.NONE

@@ -1,7 +1,5 @@
 """The reasons for which the CPU manager cannot allocate a container's CPUs."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from numaplace.util.errors import AllocationError

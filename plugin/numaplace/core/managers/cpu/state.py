@@ -1,9 +1,7 @@
 """The CPU manager's state: the shared pool, and each container's exclusive CPUs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from numaplace.core.managers.cpu.bits import bits_of, cpus_of
 from numaplace.core.model.pod import PodUid
@@ -25,7 +23,7 @@ class CpuState:
     """
 
     default_bits: int = 0
-    assigned_bits: Mapping[ContainerKey, int] = field(default_factory=dict)
+    assigned_bits: Mapping[ContainerKey, int] = frozendict()
     reuse_pod: PodUid | None = None
     reuse_bits: int = 0
 

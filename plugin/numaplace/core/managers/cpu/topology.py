@@ -5,8 +5,6 @@ These levels need not nest: a socket can span several NUMA nodes, and a NUMA nod
 every relation between two levels is computed by intersecting their CPU sets, and no tree is assumed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 

@@ -9,8 +9,6 @@ Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``calculateHint
 allocatable bytes that containers have reserved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import takewhile
@@ -67,7 +65,7 @@ def capacity_of(machine: MachineMemory) -> Capacity:
     """
     ids = sorted(machine.nodes)
     subsets = tuple(_subset_sums(1 << id_ for id_ in ids))
-    types = sorted({type_ for node in machine.nodes.values() for type_ in node.tables})
+    types = sorted({*node.tables for node in machine.nodes.values()})
     allocatable = {
         type_: _subset_sums(machine.nodes[id_].table(type_).allocatable for id_ in ids) for type_ in types
     }

@@ -9,8 +9,6 @@ Reimplements kubelet v1.37.2 ``memorymanager/state`` (``MemoryTable``, ``NUMANod
 ``isAffinitySatisfyRequest``, ``isAffinityViolatingNUMAAllocations``, ``GetAllocatableMemory``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

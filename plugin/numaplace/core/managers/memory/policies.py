@@ -3,8 +3,6 @@
 ``BestEffort`` exists on Windows only and is left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol

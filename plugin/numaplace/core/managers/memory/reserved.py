@@ -9,8 +9,6 @@ Reimplements kubelet v1.37.2 ``apis/config/validation``: ``validateReservedMemor
 ``convertReserved``; ``cm``: ``GetNodeAllocatableReservation``.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections import Counter

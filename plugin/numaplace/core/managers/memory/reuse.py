@@ -8,10 +8,8 @@ Reimplements kubelet v1.37.2 ``memorymanager/policy_static.go``: ``updatePodReus
 ``getPodReusableMemory``, ``updateInitContainersMemoryBlocks``, ``isRegularInitContainer``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from numaplace.core.model.mask import mask_of
 from numaplace.core.model.names import ResourceName
@@ -31,7 +29,7 @@ class Reusable:
     """Bytes that later containers of ``pod`` may use again, by NUMA mask and type."""
 
     pod: PodUid | None = None
-    sizes: Mapping[MaskAndType, int] = field(default_factory=dict)
+    sizes: Mapping[MaskAndType, int] = frozendict()
 
     def sizes_of(self, pod: PodUid) -> Mapping[MaskAndType, int]:
         """Return the reusable bytes of a pod; nothing for every other pod."""

@@ -11,10 +11,8 @@ The kubelet lists a container's blocks and the allocatable blocks in Go's random
 sorted by the name of the type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from numaplace.core.managers.memory.hints import (
@@ -55,7 +53,7 @@ class MemoryState:
     """The memory manager's state. ``reusable`` belongs to at most one pod, and is lost at a restart."""
 
     machine: MachineMemory
-    assigned: Assigned = field(default_factory=dict)
+    assigned: Assigned = frozendict()
     reusable: Reusable = NOTHING_REUSABLE
 
 

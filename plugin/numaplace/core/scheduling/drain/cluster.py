@@ -4,8 +4,6 @@ Amounts are counted as in the scheduler: ``cpu`` is in millicores, and each pod 
 resource ``pods``.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ Without those conditions, a plan could free a node with another GPU model. An em
 could also make it seem that no plan is needed.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """How many new pods each node or zone may get under spread constraints, pod affinity and anti-affinity."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Decides which of a node's pods may be evicted, and which must stay. Only pods with devices count."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ The module ``demand`` decides which nodes suit the large pod, and the module ``g
 be evicted. The module ``slots`` checks whether the replacements of those pods are certain to find room.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -213,4 +211,4 @@ class Planner:
 
 
 def _pods_of(groups: Sequence[Group]) -> list[ClusterPod]:
-    return [pod for group in groups for pod in group.pods]
+    return [*group.pods for group in groups]

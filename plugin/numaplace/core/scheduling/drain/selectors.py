@@ -1,7 +1,5 @@
 """Evaluates label selectors, and builds the selector that ``kubectl drain`` needs to evict certain pods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -13,8 +13,6 @@ In the example, the large replica has one slot, so it must have no rival. The sm
 which the large replica takes four. So both replicas find room if the large replica is evicted first.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Sequence
 from typing import Protocol

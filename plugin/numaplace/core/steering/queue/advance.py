@@ -43,8 +43,6 @@ The queue has four responses to a surprise, from the mildest to the strongest:
 API, with the resources of each pod.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby

@@ -6,10 +6,8 @@ The package's docstring explains the queue, steering and plans. ``core.steering`
 A *List* is a response of the kubelet's PodResources API, with the resources of each pod.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import islice
 from math import inf
 
@@ -25,11 +23,11 @@ LATE_SECONDS = 60.0
 class History:
     """The records of recent pods. Each mapping keeps its newest ``MAX_RECORDS`` keys."""
 
-    ended: Mapping[PodUid, float] = field(default_factory=dict)
+    ended: Mapping[PodUid, float] = frozendict()
     """The bound pods whose turns have ended, and until when the kubelet may still admit each of them."""
-    gone_until: Mapping[ResourceName, float] = field(default_factory=dict)
+    gone_until: Mapping[ResourceName, float] = frozendict()
     """For each resource, the time until which an Allocate call may be for a pod that has been deleted."""
-    unaffected: Mapping[PodKey, bool] = field(default_factory=dict)
+    unaffected: Mapping[PodKey, bool] = frozendict()
     """For each pod, true if a rejection by the kubelet cannot have been caused by steering."""
 
     def with_ended(self, pod: Pod, now: float, *, overdue: bool) -> History:

@@ -4,8 +4,6 @@
 is a response of the kubelet's PodResources API.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

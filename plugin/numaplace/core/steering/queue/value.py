@@ -9,8 +9,6 @@ The module ``messages`` defines the queue's input *events*, such as ``Tick``, an
 as ``LookUp``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, IntEnum, auto
@@ -225,7 +223,7 @@ class Queue:
     The bound pods come first, in the order of their bindings. The unbound pods follow.
     """
     history: History = field(default_factory=History)
-    unused: Mapping[str, UnusedTurns] = field(default_factory=dict)
+    unused: Mapping[str, UnusedTurns] = frozendict()
     """The unused turns of each namespace."""
 
     # Planning.
@@ -236,7 +234,7 @@ class Queue:
     """When planning began for the shape of the unbound pods."""
 
     # The kubelet's admissions.
-    withheld: Withheld = field(default_factory=dict)
+    withheld: Withheld = frozendict()
     """The topology to withhold now. The daemon publishes it after each event."""
     decided: Step | None = None
     """The step for which the kubelet has chosen all devices, so that its topology is no longer needed."""

@@ -5,8 +5,6 @@ entry, and these partitions overlap. So all entries with the same PCI address or
 one device.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

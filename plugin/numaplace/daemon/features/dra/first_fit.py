@@ -1,7 +1,5 @@
 """The order in which the scheduler allocates the devices of each DeviceClass."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from numaplace.core.model.names import ResourceName

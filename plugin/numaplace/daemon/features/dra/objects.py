@@ -1,7 +1,5 @@
 """Decodes the ResourceSlices, DeviceClasses and ResourceClaims of ``resource.k8s.io/v1``, and stores them."""
 
-from __future__ import annotations
-
 import re
 from array import array
 from collections.abc import Callable, Generator, Iterable
@@ -301,10 +299,9 @@ def current_devices(slices: Iterable[ResourceSlice]) -> list[SliceDevice]:
     newest: dict[tuple[str, str], int] = {}
     ordered = sorted(slices, key=lambda found: (-found.generation, found.name))
     return [
-        device
+        *found.devices
         for found in ordered
         if newest.setdefault(found.pool, found.generation) == found.generation
-        for device in found.devices
     ]
 
 

@@ -4,8 +4,6 @@
 strategy prefers (``core.steering``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -196,7 +194,7 @@ def _reasons(
     Resources whose devices are paired, such as GPUs and NICs, share one sentence. It gives the reason of the
     resource that decided the NUMA nodes.
     """
-    paired = {one for pair in pairs for one in pair.ids}
+    paired = {*pair.ids for pair in pairs}
     sentences, of_pairs = [], []
     for block in blocks:
         placement = answers.take(block.resource, block.ids)

@@ -5,8 +5,6 @@ Each node has one object, so it can have only one producer. Another producer is 
 different views would make the scheduler's data flip every few seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

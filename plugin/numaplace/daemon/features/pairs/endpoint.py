@@ -3,8 +3,6 @@
 A *pair* is a GPU and a NIC of one container that should be close on the PCI bus (``core.model.pairs``).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

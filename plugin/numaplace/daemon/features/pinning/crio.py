@@ -4,8 +4,6 @@ After its restart, CRI-O reports the resources that each container was created w
 The current values are then read from the containers' cgroups.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Collects the facts from which ``core.pinning.gpu_access`` decides whether a container may get updates."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
@@ -76,4 +74,4 @@ class Gpus:
 
     def _allocated(self, pod: Pod, container: Container) -> list[str]:
         blocks = (self._checkpoint.containers or {}).get((pod.uid, container.name), ())
-        return [id_ for block in blocks for id_ in block.ids]
+        return [*block.ids for block in blocks]

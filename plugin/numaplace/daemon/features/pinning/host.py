@@ -4,8 +4,6 @@ To *pin* a container is to set its CPUs and memory nodes, which numaplace does a
 properties are the CPUs, the memory, the limits of the pods' cgroup, and the CPUs that the kubelet reserves.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Lists the running pods whose label for exclusive CPUs needs attention (``core.pinning.label_hints``)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from numaplace.api.nri import HintedPod

@@ -3,8 +3,6 @@
 The order in which those pods have started, or will start, is chance. ``core.pinning.late`` has a better one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
 

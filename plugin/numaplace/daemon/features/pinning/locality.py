@@ -1,7 +1,5 @@
 """Measures where containers have their memory, for their placement and for reports."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping

@@ -3,8 +3,6 @@
 Follows the kubelet's ``cpumanager.removeStaleState``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from math import inf

@@ -3,8 +3,6 @@
 After two failures, such a container is started without a cpuset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from numaplace.adapters.nri.values import Container, ContainerState, Pod

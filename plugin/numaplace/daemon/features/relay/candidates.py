@@ -1,7 +1,5 @@
 """The sockets of the device plugins that have registered with numaplace for one resource."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path

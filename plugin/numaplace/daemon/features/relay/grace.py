@@ -1,7 +1,5 @@
 """The grace period in which a resource keeps its devices after its vendor plugin has disconnected."""
 
-from __future__ import annotations
-
 import math
 
 from numaplace.daemon.features.relay.times import RelayTimes

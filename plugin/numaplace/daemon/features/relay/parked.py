@@ -7,8 +7,6 @@ the plugin would not register again.
 It is not rejected, because some plugins exit when their registration fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path

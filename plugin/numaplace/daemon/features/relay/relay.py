@@ -6,8 +6,6 @@ allows it. Plugins that have registered with the kubelet are handled by ``attach
 resource is to provide its devices and the responses to Allocate (``daemon.resources.supply``).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress

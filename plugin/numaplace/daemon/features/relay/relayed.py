@@ -7,8 +7,6 @@ An *attached* plugin has registered with the kubelet instead (``daemon.features.
 it does not respond to probes (``vendor``). A *candidate* is the socket of a registered plugin.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable, Collection, Iterable, Sequence

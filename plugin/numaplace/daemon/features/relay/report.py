@@ -3,8 +3,6 @@
 ``daemon.features.relay`` defines *relayed* resources and *attached* plugins.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterator
 from enum import Enum

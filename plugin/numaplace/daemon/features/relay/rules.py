@@ -4,10 +4,8 @@ The *relay* forwards the kubelet's calls to vendor plugins. ``daemon.features.re
 *attached* plugins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 from numaplace.adapters.kubelet.constants import REGISTRY_DIRECTORY
@@ -41,7 +39,7 @@ class RelayRules:
     served: frozenset[ResourceName] = frozenset()
     attach: bool = False
     exclude: tuple[str, ...] = ()
-    sockets: Mapping[ResourceName, str] = field(default_factory=dict)
+    sockets: Mapping[ResourceName, str] = frozendict()
     own_topology: frozenset[ResourceName] = frozenset()
 
     @property

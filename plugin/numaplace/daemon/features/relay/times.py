@@ -1,7 +1,5 @@
 """The timeouts and intervals of the *relay*, which forwards the kubelet's calls to vendor plugins."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -5,8 +5,6 @@ others send each list on only one of their streams. An *attached* plugin has reg
 the kubelet already has a stream to it. numaplace therefore opens no stream to an attached plugin.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Tells ``/state`` which running pods numaplace would spread if they were recreated."""
 
-from __future__ import annotations
-
 from numaplace.api.state import Spreading
 from numaplace.core.model.marker import has_zero_limit
 from numaplace.core.model.names import Strategy

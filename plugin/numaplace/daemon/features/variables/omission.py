@@ -1,7 +1,5 @@
 """The error that ends the computation of a container's ``NUMAPLACE_GPU_*`` variables."""
 
-from __future__ import annotations
-
 from numaplace.metrics.labels import Omission
 
 

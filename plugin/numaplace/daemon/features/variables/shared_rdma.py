@@ -10,8 +10,6 @@ Allocate itself, without any id. The extra call is harmless: a response for no d
 for a container.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from pathlib import Path

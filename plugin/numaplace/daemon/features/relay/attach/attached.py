@@ -4,8 +4,6 @@ To *attach* is to register as a newer endpoint of the plugin's resource, and to 
 (``attacher``). The plugin's *preference* is its response to GetPreferredAllocation.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable, Collection, Sequence

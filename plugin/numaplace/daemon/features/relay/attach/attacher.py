@@ -27,8 +27,6 @@ A *scan* compares the kubelet's allocatable devices with the plugins' sockets, t
 A *redirected* plugin registers with numaplace instead of the kubelet, so numaplace does not attach to it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence

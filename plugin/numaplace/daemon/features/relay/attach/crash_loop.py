@@ -11,8 +11,6 @@ crashes, the fifth daemon finds a count of 4 and waits as well.
 The count is the length of a sparse file, so it cannot be malformed, and needs no free disk blocks.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the devices that a plugin has registered with the kubelet."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from numaplace.core.model.device import Device

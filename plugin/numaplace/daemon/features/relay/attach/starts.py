@@ -23,8 +23,6 @@ has attached, the kubelet stops calling numaplace. numaplace would notice that o
 devices directly from the plugin. So numaplace waits before attaching in these three cases, and in no other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path

@@ -7,8 +7,6 @@ without a call to numaplace, each new socket with an unknown name may belong to 
 To *attach* is to register as a newer endpoint of a vendor plugin's resource (``attacher``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path

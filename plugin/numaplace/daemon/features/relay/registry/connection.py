@@ -7,8 +7,6 @@ The socket file is opened first, and then dialled through ``/proc/self/fd``. Tha
   long because the plugin sees the same directory under a shorter mount path.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import AsyncIterator, Collection, Iterator

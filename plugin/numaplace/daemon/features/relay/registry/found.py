@@ -1,7 +1,5 @@
 """Finds the plugin sockets in a directory and its subdirectories, with bounded work."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Checks a plugin's response to GetInfo: numaplace can use only device plugins of a supported version."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

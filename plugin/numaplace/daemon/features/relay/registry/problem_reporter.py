@@ -1,7 +1,5 @@
 """Reports each problem of a socket or directory only once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from numaplace.util.recent import Recent

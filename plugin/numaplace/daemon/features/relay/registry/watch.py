@@ -6,8 +6,6 @@ it no registration status at all. The plugin keeps waiting, as it would without 
 would stop the SR-IOV plugin's server permanently.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

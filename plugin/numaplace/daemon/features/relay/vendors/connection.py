@@ -4,8 +4,6 @@ Forwarded messages keep any fields that numaplace does not know, and errors keep
 except ListAndWatch has a timeout, even if the kubelet sets no timeout for that call.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path

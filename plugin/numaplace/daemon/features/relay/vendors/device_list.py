@@ -1,7 +1,5 @@
 """Decodes a vendor plugin's ListAndWatch messages, and removes invalid entries from them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import lru_cache

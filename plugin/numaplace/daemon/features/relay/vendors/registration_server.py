@@ -6,8 +6,6 @@ So only malformed requests are rejected, and the response is immediate. The *rel
 the kubelet's ``cm/devicemanager/plugin/v1beta1/server.go``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

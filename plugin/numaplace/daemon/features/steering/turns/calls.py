@@ -4,8 +4,6 @@
 Topology Manager (``core.steering.turn``).
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Collects evidence that numaplace's model of the kubelet predicts admissions wrongly."""
 
-from __future__ import annotations
-
 from numaplace.core.model.names import PodKey
 from numaplace.core.model.pod import Pod
 from numaplace.core.prediction.model import KubeletModel

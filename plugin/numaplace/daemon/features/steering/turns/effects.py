@@ -4,8 +4,6 @@ Steering *withholds* topology: it publishes free devices without their NUMA node
 other NUMA nodes (``core.steering``).
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from numaplace.core.model.names import DeviceId, ResourceName

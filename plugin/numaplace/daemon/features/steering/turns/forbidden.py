@@ -4,8 +4,6 @@ The API server reuses its connection to one replica of the gate. So a daemon can
 the other, for example behind NAT, while neither its totals nor a test binding show that pods go unsteered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from numaplace.util.recent import Recent

@@ -8,8 +8,6 @@ That call names no pod, but a later PodResources List shows which pod holds the 
 ran before the daemon's start causes no call, and is never found.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from math import inf
 

@@ -5,8 +5,6 @@ The *binding gate* is the webhook that announces a pod to its node's daemon befo
 module supplies its inputs and its deadline.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace

@@ -6,8 +6,6 @@ daemon can predict with certainty that they fit. Then the rejection was probably
 second one to overrule the prediction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

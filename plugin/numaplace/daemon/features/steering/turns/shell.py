@@ -6,8 +6,6 @@ The queue is a pure state machine. This module turns changes on the node into ev
 carries out the effects that the queue returns, and publishes the device topology that the queue has chosen.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

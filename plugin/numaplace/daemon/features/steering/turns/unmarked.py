@@ -4,8 +4,6 @@ The *marker* is the placeholder device that makes a pod without real devices ste
 This module remembers nothing.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 ``core.steering`` defines *steering*, *binding gate* and *turn*.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import replace

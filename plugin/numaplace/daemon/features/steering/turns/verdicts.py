@@ -3,8 +3,6 @@
 A *verdict* tells the gate whether a pod may be bound. ``core.steering`` defines *binding gate* and *turn*.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from contextlib import suppress
