@@ -110,7 +110,7 @@ class ServiceCluster(SimulatedCluster):
             name=str(pod),
             node=str(node),
             labels={"app": str(job.service)},
-            requests=Requests(job.amounts, job.amounts, job.amounts),
+            requests=Requests(job.amounts, job.amounts, job.amounts, job.amounts),
             owner=None if job.service is None else Owner("ReplicaSet", "", str(job.service)),
             is_ready=job.arrives + self.fates.waits[pod] + READY_HOURS <= self._now,
         )
