@@ -148,6 +148,16 @@ def test_an_unaligned_container_starts_on_the_numa_node_with_the_most_free_cpus(
     assert cpus_by_node(planned.containers["main"].holding) == {1: 5, 0: 2}
 
 
+@pytest.mark.parametrize(
+    ("unbound", "cpu", "expected"),
+    [(True, 7, {0: 4, 1: 3}), (False, 7, {0: 4, 1: 3}), (False, 5, {0: 4, 1: 1})],
+)
+def test_free_cpus_beside_full_memory_do_not_attract_an_unaligned_container(unbound, cpu, expected):
+    node = allocator(strategy=Strategy.MOST_ALLOCATED, unbound_memory=unbound)
+    planned = plan(node, filled(node, (3, 2), (2, 28)), pod("large", cpu=cpu, memory=20))
+    assert cpus_by_node(planned.containers["main"].holding) == expected
+
+
 @pytest.mark.parametrize(("gib", "expected"), [((2, 20), 0), ((20, 2), 1), ((2, 2), 1)])
 def test_cpus_that_fit_either_numa_node_go_beside_the_most_of_their_memory(gib, expected):
     node = allocator()
