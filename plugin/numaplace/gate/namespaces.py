@@ -3,12 +3,10 @@
 That label lets a namespace's pods stay pending until a node can align them (``gate.waiting``).
 """
 
-from collections.abc import Generator, Iterable
-
 import msgspec
 
 from numaplace.adapters.apiserver.decode import decode
-from numaplace.adapters.apiserver.objects import Change, Kind
+from numaplace.adapters.apiserver.objects import Change, Kind, Listing
 from numaplace.adapters.apiserver.watch import Selection
 from numaplace.api.turn import WAIT_LABEL
 
@@ -44,19 +42,10 @@ class Namespaces:
         elif change.item:
             self.waits[change.item.name] = change.item.labels.wait
 
-    def listing(self) -> _Listing:
-        return _Listing(self)
+    def listing(self) -> Listing[_Metadata]:
+        listed = Namespaces()
 
+        def complete() -> None:
+            self.waits, self.listed = listed.waits, True
 
-class _Listing:
-    def __init__(self, store: Namespaces) -> None:
-        self._store = store
-        self._waits: dict[str, str] = {}
-
-    def take(self, namespaces: Iterable[_Metadata]) -> Generator[None]:
-        for one in namespaces:
-            self._waits[one.name] = one.labels.wait
-            yield
-
-    def complete(self) -> None:
-        self._store.waits, self._store.listed = self._waits, True
+        return Listing(lambda one: listed.apply(Change(item=one)), complete)

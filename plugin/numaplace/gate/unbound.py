@@ -18,14 +18,13 @@ pods are pending.
 """
 
 import time
-from collections.abc import Generator, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
 import msgspec
 
 from numaplace.adapters.apiserver.decode import decode
-from numaplace.adapters.apiserver.objects import Change, Kind
+from numaplace.adapters.apiserver.objects import Change, Kind, Listing
 from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL, wish_of
 from numaplace.gate.waiting import WAITS, Waiting
 from numaplace.util.recent import Recent
@@ -100,7 +99,7 @@ def _watched(text: msgspec.Raw) -> WatchedPod:
 
 
 class UnboundPods:
-    """The unbound pods, kept current by a ``Watch``. This object also receives the watch's initial list.
+    """The unbound pods, kept current by a ``Watch``.
 
     It tells ``waiting`` which pods stay pending until a node can align them (``gate.waiting``).
     """
@@ -144,14 +143,6 @@ class UnboundPods:
         else:
             self._copies.pop(pod.uid, None)
 
-    def listing(self) -> UnboundPods:
+    def listing(self) -> Listing[WatchedPod]:
         self.forget_copies()
-        return self
-
-    def take(self, pods: Iterable[WatchedPod]) -> Generator[None]:
-        for pod in pods:
-            self._put(pod)
-            yield
-
-    def complete(self) -> None:
-        """Do nothing: ``take`` has stored the pods."""
+        return Listing(self._put, complete=lambda: None)

@@ -19,12 +19,12 @@
 import asyncio
 import math
 import time
-from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
 from numaplace.adapters.apiserver.client import ApiClient
-from numaplace.adapters.apiserver.objects import Change, Kind
+from numaplace.adapters.apiserver.objects import Change, Kind, Listing
 from numaplace.adapters.apiserver.responses import MAX_REASON_LENGTH, TOO_LARGE, UNAVAILABLE
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Retries
@@ -118,14 +118,6 @@ class Selection:
     @classmethod
     def labelled(cls, namespace: str, selector: str) -> Selection:
         return cls(f"/api/v1/namespaces/{namespace}/pods", {"labelSelector": selector})
-
-
-class Listing[T](Protocol):
-    """Receives the pages of a list. ``take`` yields after each object; ``complete`` updates the store."""
-
-    def take(self, items: Iterable[T], /) -> Generator[None]: ...
-
-    def complete(self) -> None: ...
 
 
 class Store[T](Protocol):

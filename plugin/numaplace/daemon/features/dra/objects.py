@@ -2,7 +2,7 @@
 
 import re
 from array import array
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Protocol
 from urllib.parse import quote
@@ -12,7 +12,7 @@ import msgspec
 from numaplace.adapters.apiserver.budget import Budget, Share
 from numaplace.adapters.apiserver.client import ApiClient
 from numaplace.adapters.apiserver.decode import decode
-from numaplace.adapters.apiserver.objects import Change, Kind
+from numaplace.adapters.apiserver.objects import Change, Kind, Listing
 from numaplace.adapters.apiserver.watch import DECODE
 from numaplace.util.errors import PeerError
 
@@ -351,8 +351,14 @@ class ObjectStore[T: _Stored]:
         self.items: dict[str, T] = {}
         self._on_change = on_change
 
-    def listing(self) -> _Listing[T]:
-        return _Listing(self)
+    def listing(self) -> Listing[T]:
+        listed = ObjectStore(self.kind, self.share, lambda: None)
+
+        def complete() -> None:
+            self.items, self.budget = listed.items, listed.budget
+            self._on_change()
+
+        return Listing(lambda item: listed.apply(Change(item=item)), complete)
 
     def apply(self, change: Change[T]) -> None:
         item = change.item
@@ -364,21 +370,3 @@ class ObjectStore[T: _Stored]:
         elif self.budget.take(item.name, self.share, item.size_bytes):
             self.items[item.name] = item
         self._on_change()
-
-    def replace(self, listed: ObjectStore[T]) -> None:
-        self.items, self.budget = listed.items, listed.budget
-        self._on_change()
-
-
-class _Listing[T: _Stored]:
-    def __init__(self, store: ObjectStore[T]) -> None:
-        self._store = store
-        self._next = ObjectStore(store.kind, store.share, lambda: None)
-
-    def take(self, items: Iterable[T]) -> Generator[None]:
-        for item in items:
-            self._next.apply(Change(item=item))
-            yield
-
-    def complete(self) -> None:
-        self._store.replace(self._next)
