@@ -5,8 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from numaplace.adapters.host.source import SOURCES
-from numaplace.adapters.host.spec import SriovSelectors, SriovSpec
+from numaplace.adapters.host.spec import DeclaredSpec, GpuSpec, SriovSelectors, SriovSpec
 from numaplace.config.yamlfile.names import PF_NAME, ROOT_DEVICE
 from yaml_text import read_yaml
 
@@ -17,7 +16,7 @@ def record(kind: str, fields: Mapping[str, Any]) -> Any:
     """Build a source's spec from plain data. ``any_of`` lists several sets of SR-IOV selectors."""
     if kind == "sriov":
         return SriovSpec(tuple(map(_selectors, fields.get("any_of", [fields]))))
-    return SOURCES[kind].spec(**_plain(fields))
+    return {"gpu": GpuSpec, "declared": DeclaredSpec}[kind](**_plain(fields))
 
 
 def _selectors(fields: Mapping[str, Any]) -> SriovSelectors:

@@ -15,10 +15,12 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial, wraps
 from pathlib import Path
+from typing import Concatenate
 
 from numaplace.config.yamlfile.files import read_regular
 
 StrPath = str | os.PathLike[str]
+type _Read[**P, T] = Callable[Concatenate[StrPath, P], T]
 
 MAX_FILE_BYTES = 1 << 20
 """The size limit of a file. The kernel's files have only a few KiB."""
@@ -63,17 +65,30 @@ def noting_reads() -> Iterator[Reads]:
         _reads.reset(token)
 
 
-def _recorded[**P, T: Hashable](read: Callable[P, T]) -> Callable[P, T]:
-    @wraps(read)
-    def recording(*args: P.args, **kwargs: P.kwargs) -> T:
-        result = read(*args, **kwargs)
-        if (reads := _reads.get()) is not None:
-            # The result is part of the key, so that both results are kept if a file changes between two
-            # reads. The recording then never counts as unchanged.
-            reads.calls[read, args, result] = partial(read, *args, **kwargs), result
-        return result
+def _reading[**P, T: Hashable, E: Hashable](*, unreadable: E) -> Callable[[_Read[P, T]], _Read[P, T | E]]:
+    """Make a function return ``unreadable`` after an ``OSError``, and record its errors and results."""
 
-    return recording
+    def decorate(read: _Read[P, T]) -> _Read[P, T | E]:
+        def attempt(path: StrPath, /, *args: P.args, **kwargs: P.kwargs) -> T | E:
+            try:
+                return read(path, *args, **kwargs)
+            except OSError as error:
+                if (found := _errors.get()) is not None and error.errno not in _NOT_FOUND:
+                    found.append(f"{os.fspath(path)}: {error.strerror}")
+                return unreadable
+
+        @wraps(read)
+        def recording(path: StrPath, /, *args: P.args, **kwargs: P.kwargs) -> T | E:
+            result = attempt(path, *args, **kwargs)
+            if (reads := _reads.get()) is not None:
+                # The result is part of the key, so that both results are kept if a file changes between two
+                # reads. The recording then never counts as unchanged.
+                reads.calls[read, path, result] = partial(attempt, path, *args, **kwargs), result
+            return result
+
+        return recording
+
+    return decorate
 
 
 @contextmanager
@@ -92,46 +107,29 @@ def collecting_read_errors() -> Iterator[list[str]]:
             enclosing.extend(found)
 
 
-def _record_error(path: StrPath, error: OSError) -> None:
-    found = _errors.get()
-    if found is not None and error.errno not in _NOT_FOUND:
-        found.append(f"{os.fspath(path)}: {error.strerror}")
-
-
-@_recorded
+@_reading(unreadable="")
 def read_text(path: StrPath) -> str:
     """Return the file's text, stripped of surrounding whitespace; empty if it is unreadable or too large.
 
     This uses plain system calls, which take a third of the time of a file object. That matters because a scan
     reads many hundreds of tiny files.
     """
-    try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    except OSError as error:
-        _record_error(path, error)
-        return ""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         content = b""
         while chunk := os.read(descriptor, _CHUNK_BYTES):
             content += chunk
             if len(content) > MAX_FILE_BYTES:
                 return ""
-    except OSError as error:
-        _record_error(path, error)
-        return ""
     finally:
         os.close(descriptor)
     return content.decode("utf-8", errors="replace").strip()
 
 
-@_recorded
+@_reading(unreadable=b"")
 def read_foreign(path: StrPath, *, max_bytes: int) -> bytes:
     """Read a file that another program has written, with the checks of ``read_regular``; empty on errors."""
-    try:
-        return read_regular(path, max_bytes=max_bytes)
-    except OSError as error:
-        _record_error(path, error)
-        return b""
+    return read_regular(path, max_bytes=max_bytes)
 
 
 def read_pairs(path: StrPath, separator: str) -> dict[str, str]:
@@ -144,18 +142,14 @@ def read_int(path: StrPath) -> int | None:
     return to_int(_read_short(path).decode(errors="replace").strip())
 
 
-@_recorded
+@_reading(unreadable=b"")
 def _read_short(path: StrPath) -> bytes:
     """Return the start of a file with a single ``read``; empty when it cannot be read."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            return os.read(descriptor, _SHORT_BYTES)
-        finally:
-            os.close(descriptor)
-    except OSError as error:
-        _record_error(path, error)
-        return b""
+        return os.read(descriptor, _SHORT_BYTES)
+    finally:
+        os.close(descriptor)
 
 
 def to_int(text: str, *, base: int = 10) -> int | None:
@@ -173,60 +167,40 @@ def link_name(path: StrPath) -> str:
     return link_target(path).rpartition("/")[2]
 
 
-@_recorded
+@_reading(unreadable="")
 def link_target(path: StrPath) -> str:
     """Return the link's target without resolving it; empty if the path is not a link."""
-    try:
-        return os.readlink(path)
-    except OSError as error:
-        _record_error(path, error)
-        return ""
+    return os.readlink(path)
 
 
-@_recorded
+@_reading(unreadable=())
 def names_in(path: StrPath) -> tuple[str, ...]:
     """Return the sorted names in a directory; empty when it cannot be read."""
-    try:
-        return tuple(sorted(os.listdir(path)))
-    except OSError as error:
-        _record_error(path, error)
-        return ()
+    return tuple(sorted(os.listdir(path)))
 
 
-@_recorded
+@_reading(unreadable=False)
 def exists(path: StrPath) -> bool:
     """Return whether the path exists, following links; False also if that cannot be determined."""
-    try:
-        os.stat(path)
-    except OSError as error:
-        _record_error(path, error)
-        return False
+    os.stat(path)
     return True
 
 
-@_recorded
+@_reading(unreadable=None)
 def file_stamp(path: StrPath) -> tuple[int, ...] | None:
     """Return a value that changes whenever the file does; ``None`` if the file is not accessible."""
-    try:
-        found = os.stat(path)
-    except OSError as error:
-        _record_error(path, error)
-        return None
+    found = os.stat(path)
     return (found.st_ino, found.st_mtime_ns, found.st_ctime_ns, found.st_size)
 
 
-@_recorded
+@_reading(unreadable=())
 def inodes_in(path: StrPath) -> tuple[tuple[str, int], ...]:
     """Return the sorted names in a directory, each with its inode; empty when it cannot be read."""
-    try:
-        with os.scandir(path) as entries:
-            return tuple(sorted([(entry.name, entry.inode()) for entry in entries]))
-    except OSError as error:
-        _record_error(path, error)
-        return ()
+    with os.scandir(path) as entries:
+        return tuple(sorted([(entry.name, entry.inode()) for entry in entries]))
 
 
-@_recorded
+@_reading(unreadable=False)
 def is_directory(path: StrPath) -> bool:
     return os.path.isdir(path)
 
