@@ -44,7 +44,7 @@ class Reads:
     """A recording of reads and their results."""
 
     def __init__(self) -> None:
-        self.calls: dict[Hashable, tuple[Callable[[], object], object]] = {}
+        self.calls: dict[tuple[object, ...], tuple[Callable[[], object], object]] = {}
 
     def unchanged(self) -> bool:
         """Repeat the reads, and return whether all results are the same. An empty recording returns False."""
