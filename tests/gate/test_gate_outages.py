@@ -6,14 +6,17 @@ import ssl
 from asyncio.sslproto import SSLProtocol
 from contextlib import suppress
 
+import msgspec
 import pytest
 from gate.gate_site import Site
+from numaplace.adapters.apiserver.objects import KnownPod
 from numaplace.api.turn import TurnResponse
 from numaplace.gate import daemons, server
 from numaplace.gate.daemons import Daemons
 from numaplace.metrics.gate import GateMetrics
 from numaplace.util.errors import PeerError
 from numaplace.util.listener import listen_on
+from numaplace.util.slices import at_once
 from virtual_time import monotonic
 from waiting import until
 
@@ -109,3 +112,14 @@ async def test_an_unfinished_handshake_leaves_no_buffer_for_the_garbage_collecto
         writer.close()
     await listener.close()
     assert kept <= 4, "only the open connections, and those that are just ending, may have one"
+
+
+async def test_a_node_s_newest_daemon_comes_last_even_if_an_earlier_page_lists_it():
+    fleet = Fleet(dead=0)
+    spec = msgspec.Raw(b'{"nodeName":"n1","containers":[{"ports":[{"name":"http","containerPort":80}]}]}')
+    listing = fleet.listing()
+    for uid, created in (("new", "2027-01-02T00:00:00Z"), ("old", "2027-01-01T00:00:00Z")):
+        at_once(listing.take([KnownPod(uid, "numaplace", uid, spec, created=created, address="10.0.0.1")]))
+    listing.complete()
+    await fleet.close()
+    assert list(fleet.by_node["n1"].urls) == ["old", "new"]

@@ -75,6 +75,15 @@ async def test_a_burstable_pod_that_asks_for_exclusive_cpus_is_announced_with_it
     assert turn["pod"]["metadata"]["labels"] == {EXCLUSIVE_LABEL: "true"}
 
 
+async def test_a_pod_that_gets_the_label_while_it_is_pending_is_announced(site):
+    site.pod("p", {"cpu": "1", "memory": "1Gi"}, status={"qosClass": "Burstable"})
+    await show(site, "p")
+    stored(site)["metadata"]["labels"] = {EXCLUSIVE_LABEL: "true"}
+    await show(site, "p")
+    assert await site.bind() == ""
+    assert [one["pod"]["metadata"]["name"] for one in site.daemons["n1"].turns] == ["p"]
+
+
 @pytest.mark.parametrize("age", [1, 3600])
 async def test_a_watched_pod_gets_the_same_turn_without_a_read_once(site, clock, age):
     clock.now = CREATED_SECONDS + age

@@ -4,7 +4,8 @@ A Binding only names its pod. Reading the pod delays the binding by one request 
 slowest just when many pods start. The watch replaces that request for two kinds of pods:
 
 - An *ordinary* pod can get no devices, exclusive CPUs or pinned memory. Most pods of a cluster are ordinary.
-  Neither a pod's QoS class nor its extended resources can change, so it is enough to remember its UID.
+  Neither a pod's QoS class nor its extended resources can change, so it is enough to remember its UID. It is
+  forgotten if the pod gets the label that asks for exclusive CPUs.
 - For any other pod, a *copy* of its JSON is kept until the next admission review of its binding.
 
 A watch can lag by any amount of time. That rarely matters when the webhook only announces the pod to its
@@ -121,7 +122,7 @@ class UnboundPods:
     def forget_copies(self) -> None:
         """Drop all copies. Call this when the watch may have missed changes.
 
-        The UIDs of ordinary pods are kept, because an ordinary pod cannot change into another kind.
+        The UIDs of ordinary pods are kept, because an ordinary pod hardly ever changes into another kind.
         """
         self._copies.clear()
 
@@ -138,7 +139,9 @@ class UnboundPods:
             self._waiting.record(pod.uid)
         if pod.is_ordinary:
             self._ordinary.put(pod.uid, None)
-        elif pod.text:
+        else:
+            self._ordinary.pop(pod.uid, None)
+        if pod.text:
             self._copies.put(pod.uid, pod)
         else:
             self._copies.pop(pod.uid, None)
