@@ -6,7 +6,6 @@ on by default only from Kubernetes 1.37, so its absence is not an error.
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from pathlib import Path
-from typing import Protocol
 
 from numaplace.adapters.kubelet.calls import CallObserver
 from numaplace.adapters.kubelet.podsapi.client import NOT_SERVED, STARTING, PodsApi
@@ -18,21 +17,10 @@ from numaplace.util.errors import PeerError
 from numaplace.util.logs import EventLog
 from numaplace.util.problem_log import ProblemLog
 from numaplace.util.subscribers import Subscribers
+lazy from numaplace.daemon.apiserver.cluster import Cluster
 
 _TROUBLE = "the kubelet's Pods API fails; will retry, decisions use other sources of pod requests"
 _QUIET_SECONDS = 600.0
-
-
-class ApiServerPods(Protocol):
-    """The API server's view of the node's pods (``daemon.apiserver.cluster``)."""
-
-    @property
-    def specs(self) -> Specs: ...
-
-    @property
-    def watching(self) -> bool: ...
-
-    async def arrived(self, keys: Collection[PodKey], *, timeout_seconds: float) -> None: ...
 
 
 class PodSpecs:
@@ -45,7 +33,7 @@ class PodSpecs:
     def __init__(
         self,
         socket: Path | None,
-        server: ApiServerPods | None,
+        server: Cluster | None,
         *,
         observe: CallObserver,
         log: EventLog,

@@ -49,7 +49,7 @@ async def supervise(
         await asyncio.sleep(backoff.pause())
 
 
-async def end_tasks(tasks: Collection[asyncio.Task[None]]) -> None:
+async def end_tasks(tasks: Collection[asyncio.Task[object]]) -> None:
     """Cancel the tasks and wait for them."""
     for task in tasks:
         task.cancel()

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Sequence
 
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as dp
+from numaplace.adapters.kubelet.plugin.devicelist import DeviceList, DeviceListBroadcaster
 from numaplace.adapters.kubelet.plugin.render import container_response, plugin_options
-from numaplace.adapters.kubelet.plugin.service import DeviceList, DeviceListBroadcaster
 from numaplace.core.model.device import ContainerEdits, Device
 from numaplace.util.errors import PeerError
 

@@ -12,7 +12,8 @@ from hypothesis import strategies as st
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as dp
 from numaplace.adapters.kubelet.api import deviceplugin_pb2_grpc as dp_rpc
 from numaplace.adapters.kubelet.channel import new_server, open_channel, unix_target
-from numaplace.adapters.kubelet.plugin.service import DeviceList, DevicePluginService
+from numaplace.adapters.kubelet.plugin.devicelist import DeviceList
+from numaplace.adapters.kubelet.plugin.service import DevicePluginService
 from numaplace.core.model.device import ContainerEdits, Device, DeviceNode, Mount
 from plugin_handlers import Handler
 from waiting import until

@@ -10,10 +10,9 @@ from numaplace.adapters.nri.api import ttrpc_pb2
 from numaplace.adapters.nri.convert import encode_created, encode_updates
 from numaplace.adapters.nri.messages import MAX_DATA_BYTES, REQUEST, RESPONSE, Assembler, Message
 from numaplace.adapters.nri.mux import RUNTIME_STREAM, Sender
-from numaplace.adapters.nri.plugin import SUBSCRIBED, Identity
+from numaplace.adapters.nri.plugin import SUBSCRIBED
 from numaplace.adapters.nri.ttrpc import Client
 from numaplace.adapters.nri.values import Adjustment, Update
-from numaplace.util.errors import InputError
 
 REGISTER = (
     "000000020000000a00000046000000010100"
@@ -101,11 +100,3 @@ def test_a_message_that_is_too_long_is_dropped_and_the_next_one_is_read() -> Non
     assert list(assembler.feed(b"x" * MAX_DATA_BYTES)) == []
     following = Message(3, REQUEST, b"ab")
     assert list(assembler.feed(b"x" + b"".join(following.payloads()))) == [following]
-
-
-@pytest.mark.parametrize(
-    ("name", "index"), [("", "95"), ("a b", "95"), ("numaplace", "9"), ("numaplace", "x1")]
-)
-def test_a_name_that_runtimes_refuse_is_refused_here(name: str, index: str) -> None:
-    with pytest.raises(InputError):
-        Identity(name, index)

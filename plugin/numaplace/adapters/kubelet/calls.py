@@ -19,6 +19,7 @@ from numaplace.adapters.kubelet.sockets import SocketIdentity, socket_identity
 from numaplace.util.errors import PeerError
 from numaplace.util.heap import give_back
 from numaplace.util.slices import in_slices
+from numaplace.util.supervise import end_tasks
 
 CallObserver = Callable[[str, str], None]
 """Receives the method and the result code of each call.
@@ -94,9 +95,7 @@ class SocketCalls:
         return result
 
     async def close(self) -> None:
-        for task in self._closing:
-            task.cancel()
-        await asyncio.gather(*self._closing, return_exceptions=True)
+        await end_tasks(self._closing)
         if self._channel is not None:
             await self._channel.close()
             self._channel = None

@@ -4,6 +4,8 @@ import os
 import re
 from pathlib import Path
 
+from numaplace.util.errors import cut
+
 _WELL_FORMED = re.compile(r"[A-Za-z0-9][-A-Za-z0-9_./]{0,316}")
 _LONGEST_FILE_NAME_BYTES = 255
 
@@ -27,7 +29,7 @@ def is_file_name(text: str) -> bool:
 
 def shown(text: str) -> str:
     """Quote a string from a plugin for use in a message, and truncate it if it is long."""
-    return repr(text if len(text) <= 100 else f"{text[:100]}… ({len(text)} characters)")
+    return repr(cut(text, 100))
 
 
 def make_private(directory: Path) -> None:

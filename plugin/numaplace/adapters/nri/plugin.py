@@ -1,16 +1,11 @@
 """The interfaces that an NRI plugin implements, and the identity with which it registers."""
 
-import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Protocol
 
 from numaplace.adapters.nri.values import Container, Created, Pod, Resources, Runtime, Update
-from numaplace.util.errors import InputError
-
-_NAME = re.compile(r"[A-Za-z0-9_.+-]+")
-_INDEX = re.compile(r"[0-9]{2}")
 
 
 class Event(IntEnum):
@@ -37,12 +32,6 @@ class Identity:
 
     name: str
     index: str
-
-    def __post_init__(self) -> None:
-        if not _NAME.fullmatch(self.name):
-            raise InputError(f"plugin name {self.name!r}: letters, digits and _.+- are allowed")
-        if not _INDEX.fullmatch(self.index):
-            raise InputError(f"plugin index {self.index!r}: two digits are allowed, 00 to 99")
 
 
 class Plugin(Protocol):

@@ -18,7 +18,6 @@ from numaplace.util.logs import EventLog
 
 # These take no memory in a daemon without an API server.
 lazy from numaplace.adapters.apiserver.client import ApiClient
-lazy from numaplace.adapters.apiserver.peers import Peers
 lazy from numaplace.daemon.apiserver.cluster import Cluster
 
 REGISTRATION_SECONDS = 1.0
@@ -55,7 +54,6 @@ def connect_cluster(
         metrics=metrics,
         log=log,
         clock=clock,
-        peers=Peers(client, credentials, clock),
     )
 
 

@@ -64,9 +64,9 @@ class RunningResource:
         context: ResourceContext,
         after: Sequence[RunningResource],
     ) -> None:
-        self._service = service
+        self.service = service
         self._watch = watch
-        self._supply = supply
+        self.supply = supply
         self._after = _scanning_earlier(supply, after)
         self._context = context.registration
         self._metrics = context.metrics
@@ -95,17 +95,9 @@ class RunningResource:
         self._registration_task: asyncio.Task[None] | None = None
 
     @property
-    def service(self) -> ResourceService:
-        return self._service
-
-    @property
-    def supply(self) -> Supply:
-        return self._supply
-
-    @property
     def registered(self) -> bool:
         """Whether the kubelet has accepted the current server, and has been sent the devices."""
-        return self._endpoint.registered and self._service.broadcaster.shown
+        return self._endpoint.registered and self.service.broadcaster.shown
 
     @property
     def is_provisional(self) -> bool:
@@ -120,12 +112,12 @@ class RunningResource:
     def awaited(self) -> bool:
         """Whether the resource waits for a vendor plugin's devices, or for attaching to finish."""
         # Until numaplace has registered in front of a plugin, that plugin serves the pods.
-        return self._supply.awaited or (self.attached and not self.registered)
+        return self.supply.awaited or (self.attached and not self.registered)
 
     @property
     def attached(self) -> bool:
         """Whether the devices come from a vendor plugin that is itself registered with the kubelet."""
-        return self._supply.front is not None
+        return self.supply.front is not None
 
     @property
     def served_elsewhere(self) -> bool:
@@ -154,11 +146,11 @@ class RunningResource:
         # The new ``Node`` has seen no Allocate call for the devices that pods already hold. That must not
         # count as a sign of another plugin.
         self._rival.registered()
-        self._service.switch_context(context)
+        self.service.switch_context(context)
         if self._offered:
-            self._service.put(self._service.topology.real_devices)
+            self.service.put(self.service.topology.real_devices)
         if self.served_elsewhere:
-            self._service.served_elsewhere(elsewhere=True)
+            self.service.served_elsewhere(elsewhere=True)
 
     def start(self, *, before: Sequence[RunningResource] = ()) -> None:
         """Start following the supply's devices, and register.
@@ -175,7 +167,7 @@ class RunningResource:
         await _end(self._supply_task)
         if self._front is not None and supply.front is not self._front:
             self._front.end("the configuration has changed")
-        self._supply = supply
+        self.supply = supply
         self._after = _scanning_earlier(supply, after)
         self._devices_known.clear()
         self._published.clear()
@@ -200,7 +192,7 @@ class RunningResource:
         await _end(self._supply_task, self._registration_task)
 
     def _supervised(self, task: str, run: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
-        resource = self._service.resource
+        resource = self.service.resource
         return asyncio.create_task(
             supervise(
                 task, run, log=self._log, restarted=self._metrics.restart_counter(task), resource=resource
@@ -212,16 +204,16 @@ class RunningResource:
         if not self._devices_known.is_set():
             await self._wait_for_earlier_scans()
             self._after = ()
-        await self._supply.run(self._put)
+        await self.supply.run(self._put)
 
     def _put(self, devices: tuple[Device, ...] | None) -> None:
-        self._service.use(self._supply)
+        self.service.use(self.supply)
         if devices is None:
-            self._service.withdraw()
-            self._metrics.forget_registered(self._service.resource)
+            self.service.withdraw()
+            self._metrics.forget_registered(self.service.resource)
         else:
-            self._service.put(devices)
-        self._offered, self._front = devices is not None, self._supply.front
+            self.service.put(devices)
+        self._offered, self._front = devices is not None, self.supply.front
         self._offer_changed.notify()
         self._devices_known.set()
         if self._endpoint.registered:
@@ -255,7 +247,7 @@ class RunningResource:
 
     async def _register_in_front(self, front: Front) -> None:
         with front.used():
-            self._service.in_front = True
+            self.service.in_front = True
             registering = asyncio.ensure_future(self._run_in_front(front))
             registering.add_done_callback(lambda _: front.changed.notify())
             try:
@@ -267,7 +259,7 @@ class RunningResource:
                 front.end("the registration with the kubelet has ended")
                 # If the daemon stops meanwhile, it must still wait until the front has left the kubelet.
                 await to_the_end(_end(registering))
-                self._service.in_front = False
+                self.service.in_front = False
 
     async def _run_in_front(self, front: Front) -> None:
         """Register the front, and serve until the front has *left*, that is, disconnected from the kubelet.
@@ -281,7 +273,7 @@ class RunningResource:
             return
         self._was_in_front = True
         self._in_front = FrontRegistration(
-            front, self._service, self._watch, on_registered=self._on_registered, on_error=self._on_rpc_error
+            front, self.service, self._watch, on_registered=self._on_registered, on_error=self._on_rpc_error
         )
         try:
             await to_the_end(self._in_front.run())
@@ -316,7 +308,7 @@ class RunningResource:
             return
         async with sparing_returned_plugin(
             self._watch.directory,
-            self._service.resource,
+            self.service.resource,
             pod_resources=kubelet.pod_resources_socket,
             is_older_kubelet=bool(kubelet.version()),
         ):
@@ -327,11 +319,11 @@ class RunningResource:
             await self._context.before_first()
         # Do not wait if a vendor plugin is connected to numaplace. The healthy devices that the kubelet
         # reports may then come from that same plugin, so they do not show that a competing plugin exists.
-        await self._vacancy.wait(unless=lambda: self._supply.external and not self._supply.away)
+        await self._vacancy.wait(unless=lambda: self.supply.external and not self.supply.away)
 
     def _served_elsewhere_changed(self) -> None:
-        resource, elsewhere = self._service.resource, self.served_elsewhere
-        self._service.served_elsewhere(elsewhere=elsewhere)
+        resource, elsewhere = self.service.resource, self.served_elsewhere
+        self.service.served_elsewhere(elsewhere=elsewhere)
         if elsewhere:
             self._published.set()
             self._log.warning(
@@ -357,11 +349,11 @@ class RunningResource:
 
     def _on_rpc_error(self, rpc: str, error: Exception) -> None:
         self._log.error("rpc failed", exc=None if isinstance(error, PeerError) else error,
-                        resource=self._service.resource, rpc=rpc, reason=str(error))  # fmt: skip
+                        resource=self.service.resource, rpc=rpc, reason=str(error))  # fmt: skip
         if rpc == _PREFERRED:
             self._metrics.fell_back(
-                self._service.resource,
-                strategy=self._service.settings.options.strategy,
+                self.service.resource,
+                strategy=self.service.settings.options.strategy,
                 reason=_fallback_reason(error),
                 duration_seconds=0.0,
             )

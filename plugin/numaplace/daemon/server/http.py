@@ -98,12 +98,16 @@ class HttpServer:
     def __init__(
         self, listening: socket.socket, pages: Pages, *, exchange_seconds: float = EXCHANGE_SECONDS
     ) -> None:
+        self._pages = pages
+        self._own: str = listening.getsockname()[0]
+        self._large_body = asyncio.Lock()
+        self._exchange_seconds = exchange_seconds
+        self._rendered = {"/metrics": Rendering(self._safely(self._metrics))}
+        for path, endpoint in pages.documents.items():
+            self._rendered[path] = Rendering(self._safely(_document(endpoint, pages.preparations.get(path))))
         self._listener = Listener(
-            listening,
-            lambda client, address: self._site.serve(client, address),
-            awaits_bursts=lambda: any(post.enabled for post in pages.posts.values()),
+            listening, self._serve, awaits_bursts=lambda: any(post.enabled for post in pages.posts.values())
         )
-        self._site: _Site = _Site(pages, exchange_seconds, self._listener, own=listening.getsockname()[0])
 
     @property
     def port(self) -> int:
@@ -116,27 +120,10 @@ class HttpServer:
     async def close(self) -> None:
         """Stop serving. Idempotent."""
         await self._listener.close()
-        self._site.close()
-
-
-class _Site:
-    """Routes requests to endpoints."""
-
-    def __init__(self, pages: Pages, exchange_seconds: float, listener: Listener, *, own: str) -> None:
-        self._pages = pages
-        self._listener = listener
-        self._own = own
-        self._large_body = asyncio.Lock()
-        self._exchange_seconds = exchange_seconds
-        self._rendered = {"/metrics": Rendering(self._safely(self._metrics))}
-        for path, endpoint in pages.documents.items():
-            self._rendered[path] = Rendering(self._safely(_document(endpoint, pages.preparations.get(path))))
-
-    def close(self) -> None:
         for page in self._rendered.values():
             page.close()
 
-    async def serve(self, client: socket.socket, address: str) -> None:
+    async def _serve(self, client: socket.socket, address: str) -> None:
         """Respond to one request. A client that disconnects or is too slow is not logged."""
         accepted_at = asyncio.get_running_loop().time()
         with suppress(OSError):

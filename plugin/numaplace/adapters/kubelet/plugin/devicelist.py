@@ -40,14 +40,10 @@ class DeviceListBroadcaster:
     """
 
     def __init__(self, initial: DeviceList | None = None) -> None:
-        self._current = initial or DeviceList(0)
+        self.current = initial or DeviceList(0)
         self._changed = Signal()
         self._cursors: set[StreamCursor] = set()
         self._written = Signal()
-
-    @property
-    def current(self) -> DeviceList:
-        return self._current
 
     @property
     def followed(self) -> bool:
@@ -65,9 +61,9 @@ class DeviceListBroadcaster:
         If the devices have changed, the new list must have a new version. ``DeviceList.replaced_by`` ensures
         that.
         """
-        if devices == self._current:
+        if devices == self.current:
             return
-        self._current = devices
+        self.current = devices
         self._changed.notify()
 
     async def wait_change(self, version: int, *, ended: Callable[[], bool] = lambda: False) -> DeviceList:
@@ -76,7 +72,7 @@ class DeviceListBroadcaster:
         Call ``wake`` when the result of ``ended`` changes.
         """
         return await self._changed.until(
-            lambda: self._current if self._current.version != version or ended() else None
+            lambda: self.current if self.current.version != version or ended() else None
         )
 
     def wake(self) -> None:
@@ -104,7 +100,7 @@ class DeviceListBroadcaster:
 
         A written list is on its way to the kubelet, which may not have applied it yet.
         """
-        version = self._current.version
+        version = self.current.version
         if self._is_written_everywhere(version):
             return True
         try:

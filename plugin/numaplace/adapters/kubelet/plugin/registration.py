@@ -54,6 +54,7 @@ from numaplace.adapters.kubelet.sockets import (
 from numaplace.core.model.names import ResourceName
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff
+from numaplace.util.supervise import end_tasks
 
 RegisteredCallback = Callable[[ResourceName, bool, str], None]
 """Is called after each attempt to register, with the resource, whether it succeeded, and a detail to log."""
@@ -133,15 +134,11 @@ class Registrar:
         self._server: PluginServer | None = None
         self._accepted_by: SocketIdentity | None = None
         self._prepared: PluginServer | None = None
-        self._registered = False
-        self._registrations = 0
+        self.registered = False
+        self.registrations = 0
         self._retired = False
         self._is_repairing = False
         self._expects_repair_until = -math.inf
-
-    @property
-    def registered(self) -> bool:
-        return self._registered
 
     @property
     def is_provisional(self) -> bool:
@@ -149,13 +146,9 @@ class Registrar:
 
         That is so from a handover until the kubelet watches the second registration.
         """
-        if not self._registered or self._server is None:
+        if not self.registered or self._server is None:
             return False
         return not self._server.streams or self._clock() < self._expects_repair_until
-
-    @property
-    def registrations(self) -> int:
-        return self._registrations
 
     async def run(self) -> None:
         """Stay registered until cancelled. Then end the streams, stop the server and remove its socket."""
@@ -175,7 +168,7 @@ class Registrar:
                 kubelet = await self._watch.until(self._watch.kubelet)
                 if not await self._wait_for_listener(kubelet):
                     continue
-                if self._before_first is not None and not self._registrations:
+                if self._before_first is not None and not self.registrations:
                     await self._before_first()
                     if self._watch.kubelet() != kubelet:
                         continue
@@ -191,7 +184,7 @@ class Registrar:
             await self._stop(self._times.stop_grace_seconds)
 
     async def _stop(self, grace_seconds: float) -> None:
-        self._registered = False
+        self.registered = False
         prepared, self._prepared = self._prepared, None
         if prepared is not None:
             await prepared.stop(0)
@@ -258,7 +251,7 @@ class Registrar:
             # example through a change in the directory.
             due=lambda: not server.streams or server.options != self._handler.options,
         )
-        self._registered = False
+        self.registered = False
         _LOG.info("registration lost", extra={"resource": self._handler.resource, "reason": reason})
         stable = self._clock() - accepted_at >= self._times.stable_seconds
         if reason == STREAM_ENDED and may_need_repair and not stable:
@@ -311,8 +304,8 @@ class Registrar:
             return None
         former, self._server = self._server, server
         self._accepted_by = kubelet
-        self._registered = True
-        self._registrations += 1
+        self.registered = True
+        self.registrations += 1
         self._on_registered(self._handler.resource, True, server.path.name)  # noqa: FBT003
         if former is not None:
             await self._hand_over(former, server)
@@ -344,9 +337,7 @@ class Registrar:
                 raise PeerError(f"{server.path.name}: the socket was removed meanwhile", code="ABORTED")
             registering.result()
         finally:
-            for task in (registering, lost):
-                task.cancel()
-            await asyncio.gather(registering, lost, return_exceptions=True)
+            await end_tasks((registering, lost))
 
     async def _call_register(self, server: PluginServer, kubelet: SocketIdentity) -> None:
         request = pb.RegisterRequest(

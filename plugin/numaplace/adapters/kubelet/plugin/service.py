@@ -39,15 +39,6 @@ from numaplace.core.model.names import DeviceId, Ids, ResourceName
 from numaplace.util.cancelling import being_cancelled
 from numaplace.util.errors import PeerError, PodRefusedError
 
-__all__ = [
-    "DeviceList",
-    "DeviceListBroadcaster",
-    "DevicePluginService",
-    "ErrorCallback",
-    "PluginHandler",
-    "Prefer",
-]
-
 ErrorCallback = Callable[[str, Exception], None]
 """Is called with the RPC's name and the exception, for each error that the service catches."""
 

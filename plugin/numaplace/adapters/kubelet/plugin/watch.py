@@ -30,15 +30,10 @@ class SocketWatch:
     """Watches the directory for all resources. It notices changes only while ``run`` runs."""
 
     def __init__(
-        self,
-        directory: str | os.PathLike[str],
-        directories: DirectoryWatch,
-        *,
-        kubelet_socket: str = KUBELET_SOCKET,
-        poll_seconds: float = 1.0,
+        self, directory: str | os.PathLike[str], directories: DirectoryWatch, *, poll_seconds: float = 1.0
     ) -> None:
         self.directory = Path(directory)
-        self.kubelet_path = self.directory / kubelet_socket
+        self.kubelet_path = self.directory / KUBELET_SOCKET
         self._directories = directories
         self._poll_seconds = poll_seconds
         self._changed = Signal()
@@ -57,7 +52,7 @@ class SocketWatch:
         """Watch another directory from now on."""
         if directory != self.directory:
             self._directories.unfollow(self.directory, self._file_changed)
-            self.directory, self.kubelet_path = directory, directory / self.kubelet_path.name
+            self.directory, self.kubelet_path = directory, directory / KUBELET_SOCKET
             self._directories.follow(directory, self._file_changed)
             self.notify()
 
@@ -135,7 +130,7 @@ class SocketWatch:
         """
         if name.startswith(_TEMPORARY_PREFIX):
             self._checkpoint_begun.notify()
-        if not name or name.endswith(".sock") or name == self.kubelet_path.name:
+        if not name or name.endswith(".sock"):
             self.notify()
 
 

@@ -27,6 +27,7 @@ from numaplace.core.model.podresources import Allocatable, ids_by_resource
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff, TokenBucket
 from numaplace.util.patience import MAX_UNCOUNTED_SECONDS, ends_within, patient_timeout
+from numaplace.util.supervise import end_tasks
 from numaplace.util.waiting import until_set
 
 LIVE_SHARE = 0.5
@@ -84,7 +85,7 @@ class Poller:
         self._bucket = TokenBucket(
             rate_per_second=self._times.rate_per_second, burst=self._times.burst, now_seconds=clock()
         )
-        self._latest: Observation | None = None
+        self.latest: Observation | None = None
         self._tasks: set[asyncio.Task[Observation | PeerError]] = set()
         self._unsent: asyncio.Task[Observation | PeerError] | None = None
         self._in_flight = 0
@@ -99,10 +100,6 @@ class Poller:
         self._unsent_may_follow = False
         self.excess = ""
         """The limit that the kubelet's latest capacity exceeds, as a clause; otherwise empty."""
-
-    @property
-    def latest(self) -> Observation | None:
-        return self._latest
 
     def refresh_allocatable(self) -> None:
         """Make ``run`` call List and read the capacity now, after a registration or a change of devices."""
@@ -170,16 +167,14 @@ class Poller:
                 task = self._request(may_follow=True)
                 await asyncio.wait({task})
                 if isinstance(task.result(), PeerError):
-                    await self._pause(backoff.pause())
+                    await until_set(self._wake, backoff.pause())
                     continue
                 backoff.reset()
                 if self._allocatable_due():
                     await self._read_allocatable()
                 await self._wait_for_next_poll()
         finally:
-            for task in self._tasks:
-                task.cancel()
-            await asyncio.gather(*self._tasks, return_exceptions=True)
+            await end_tasks(self._tasks)
 
     def _request(self, *, may_follow: bool) -> asyncio.Task[Observation | PeerError]:
         """Return the List that is still queued, or queue a new one."""
@@ -243,8 +238,8 @@ class Poller:
         self.excess = ""
         if allocatable != self._allocatable:
             self._allocatable = allocatable
-            if self._latest is not None:
-                self._publish(replace(self._latest, allocatable=allocatable))
+            if self.latest is not None:
+                self._publish(replace(self.latest, allocatable=allocatable))
 
     def _reads_allocatable_with_list(self) -> bool:
         requested_at = self._allocatable_requested_seconds
@@ -256,11 +251,11 @@ class Poller:
         interval = self._times.allocatable_interval_seconds
         if self._allocatable_stale or requested_at is None or self._clock() - requested_at >= interval:
             return True
-        return self._latest is not None and _lists_unknown_device(self._latest)
+        return self.latest is not None and _lists_unknown_device(self.latest)
 
     def _publish(self, observation: Observation) -> None:
-        if self._latest is None or observation.taken_at_seconds >= self._latest.taken_at_seconds:
-            self._latest = observation
+        if self.latest is None or observation.taken_at_seconds >= self.latest.taken_at_seconds:
+            self.latest = observation
             self._on_observation(observation)
 
     async def _wait_for_token(self) -> None:
@@ -269,14 +264,11 @@ class Poller:
 
     async def _wait_for_next_poll(self) -> None:
         """Wait until the newest observation is one interval old, or until a refresh is requested."""
-        while self._latest is not None and not self._wake.is_set():
-            age_seconds = self._clock() - self._latest.taken_at_seconds
+        while self.latest is not None and not self._wake.is_set():
+            age_seconds = self._clock() - self.latest.taken_at_seconds
             if age_seconds >= self._times.interval_seconds:
                 return
-            await self._pause(self._times.interval_seconds - age_seconds)
-
-    async def _pause(self, seconds: float) -> None:
-        await until_set(self._wake, seconds)
+            await until_set(self._wake, self._times.interval_seconds - age_seconds)
 
 
 def _lists_unknown_device(seen: Observation) -> bool:

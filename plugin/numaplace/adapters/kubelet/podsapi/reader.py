@@ -24,6 +24,7 @@ from numaplace.core.state.list_change import ListChange
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import Backoff, TokenBucket
 from numaplace.util.patience import Stopwatch, ends_within
+from numaplace.util.supervise import end_tasks
 
 RATE_PER_SECOND, BURST = 50.0, 5
 """The reader's rate limit. It is half of the kubelet's limit for all clients of this API together."""
@@ -139,8 +140,7 @@ class PodsReader:
                 await asyncio.sleep(times.settle_seconds if call.result() is None else backoff.pause())
         finally:
             if self._call is not None:
-                self._call.cancel()
-                await asyncio.gather(self._call, return_exceptions=True)
+                await end_tasks([self._call])
 
     def _missing(self, keys: Collection[PodKey]) -> set[PodKey]:
         return (

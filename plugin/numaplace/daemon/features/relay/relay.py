@@ -7,7 +7,7 @@ resource is to provide its devices and the responses to Allocate (``daemon.resou
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -77,11 +77,11 @@ class Relay:
     """
 
     def __init__(self, rules: RelayRules, context: RelayContext, *, on_names: Callable[[], None]) -> None:
-        self._rules = rules
+        self.rules = rules
         self._context = context
         self._on_names = on_names
         self._report = RelayReport(context.log, context.metrics, clock=context.clock)
-        self._resources: dict[ResourceName, RelayedResource] = {}
+        self.resources: dict[ResourceName, RelayedResource] = {}
         self._disallowed: dict[ResourceName, RelayedResource] = {}
         """The resources that a reload has removed from the configuration, while their plugins are connected.
 
@@ -103,12 +103,8 @@ class Relay:
             self._add(name)
 
     @property
-    def rules(self) -> RelayRules:
-        return self._rules
-
-    @property
     def directory(self) -> Path:
-        return self._rules.directory
+        return self.rules.directory
 
     @property
     def listening(self) -> bool:
@@ -120,22 +116,18 @@ class Relay:
 
         A resource that only matches a name pattern is included once a plugin has registered it.
         """
-        return frozenset(self._resources)
-
-    @property
-    def resources(self) -> Mapping[ResourceName, RelayedResource]:
-        return self._resources
+        return frozenset(self.resources)
 
     @property
     def parked(self) -> Sequence[Parked]:
         waiting = (
             Parked(name, one.socket, one.options, STANDBY, one.at_seconds)
-            for name, resource in self._resources.items()
+            for name, resource in self.resources.items()
             for one in resource.standby
         )
         now = self._context.clock()
         disallowed = (
-            Parked(name, Path(resource.endpoint), resource.options, self._rules.refusal(name), now)
+            Parked(name, Path(resource.endpoint), resource.options, self.rules.refusal(name), now)
             for name, resource in self._disallowed.items()
             if resource.connected and not self._parked.has(name)
         )
@@ -146,7 +138,7 @@ class Relay:
         """The number of running plugins that have registered a resource that is not in the configuration."""
         names = {name for name, resource in self._disallowed.items() if resource.connected}
         names.update(one.resource for one in self._parked if not foreign_listener(one.socket))
-        return sum(self._rules.refusal(name) == NOT_CONFIGURED for name in names)
+        return sum(self.rules.refusal(name) == NOT_CONFIGURED for name in names)
 
     @property
     def troubles(self) -> Iterator[tuple[str, VendorProblem, str]]:
@@ -173,9 +165,9 @@ class Relay:
         plugins that it allows. Open connections are kept, even those in a directory where the relay no longer
         listens.
         """
-        former, self._rules = self._rules, rules
-        for name in [name for name in self._resources if rules.refusal(name)]:
-            self._disallowed[name] = self._resources.pop(name)
+        former, self.rules = self.rules, rules
+        for name in [name for name in self.resources if rules.refusal(name)]:
+            self._disallowed[name] = self.resources.pop(name)
             self._disallowed[name].allow(allowed=False)
             self._report.forget(name)
             self._memory_due.set()
@@ -199,10 +191,10 @@ class Relay:
         for name in [name for name, resource in self._disallowed.items() if not resource.connected]:
             del self._disallowed[name]
             self._drop(name)
-        accepted = self._resources.keys() - self._rules.named
-        expired = [name for name in accepted if self._resources[name].expired]
+        accepted = self.resources.keys() - self.rules.named
+        expired = [name for name in accepted if self.resources[name].expired]
         for name in expired:
-            del self._resources[name]
+            del self.resources[name]
             self._drop(name)
             self._report.expired(name)
         return bool(expired)
@@ -210,9 +202,9 @@ class Relay:
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         """Serve plugins. Before accepting registrations, reconnect to the previous daemon's plugins."""
-        known = await self._restore_saved_plugins() if self._rules.listens else ()
+        known = await self._restore_saved_plugins() if self.rules.listens else ()
         self._tasks = {}
-        for resource in self._resources.values():
+        for resource in self.resources.values():
             self._start(resource)
         self._listen(after=known)
         remembering = self._supervised("relay-memory", self._save_plugins)
@@ -224,9 +216,9 @@ class Relay:
             await asyncio.gather(end_tasks(running), self._stop_listening(self.directory))
 
     def _listen(self, *, after: Collection[RelayedResource]) -> None:
-        if not self._rules.listens:
+        if not self.rules.listens:
             return
-        directory, kubelet_directory, context = self.directory, self._rules.kubelet_directory, self._context
+        directory, kubelet_directory, context = self.directory, self.rules.kubelet_directory, self._context
         server = self._server = self._registration_server(directory, sockets=directory)
         at_kubelet = self._registration_server(kubelet_directory / OWN_DIRECTORY, sockets=kubelet_directory)
         registry = RegistryWatch(
@@ -258,7 +250,7 @@ class Relay:
 
     @property
     def _memory(self) -> VendorMemory:
-        rules, parent = self._rules, self.directory.parent
+        rules, parent = self.rules, self.directory.parent
         directories = {rules.directory, rules.kubelet_directory}
         return VendorMemory(parent / MEMORY_FILE, directories, parent / REGISTRY_DIRECTORY, rules.procfs)
 
@@ -274,13 +266,13 @@ class Relay:
         self._report.recalled(memory.path, recalled)
         resources = []
         for vendor in recalled.vendors:
-            if not self._rules.refusal(vendor.resource) and self._has_room(vendor.resource):
+            if not self.rules.refusal(vendor.resource) and self._has_room(vendor.resource):
                 resources.append(resource := self._add(vendor.resource))
                 resource.remembered(vendor, shared=self._is_shared(vendor.socket))
         return resources
 
     def _is_shared(self, socket: Path) -> bool:
-        return socket.parent == self._rules.kubelet_directory
+        return socket.parent == self.rules.kubelet_directory
 
     def _drop(self, name: ResourceName) -> None:
         self._report.forget(name)
@@ -309,7 +301,7 @@ class Relay:
         before = {path: socket_identity(path) for path in self._sockets()}
         await asyncio.sleep(self._context.times.forgotten)
         known = {one.socket for one in self._parked}
-        known.update(socket for one in self._resources.values() for socket in one.sockets)
+        known.update(socket for one in self.resources.values() for socket in one.sockets)
         for path in before.keys() - known:
             if before[path] is not None and socket_identity(path) == before[path]:
                 with suppress(OSError):
@@ -346,7 +338,7 @@ class Relay:
 
     def _accept_or_park(self, name: ResourceName, socket: Path, options: pb.DevicePluginOptions) -> None:
         """Pass a registration to its resource, or park it if the resource is not allowed."""
-        reason = self._rules.refusal(name)
+        reason = self.rules.refusal(name)
         if not reason and not self._has_room(name):
             reason = f"{MAX_ACCEPTED} resources have registered through `relay.accept`, which is the limit"
         if reason:
@@ -354,21 +346,21 @@ class Relay:
             self._report.parked(name, socket.name, reason, new=new)
             return
         self._report.registered(name)
-        known = name in self._resources
+        known = name in self.resources
         self._add(name).registered(socket, options, shared=self._is_shared(socket))
         if not known:
             self._on_names()
 
     def _has_room(self, name: ResourceName) -> bool:
-        extra = self._resources.keys() - self._rules.named
-        return name in self._resources or len(extra) < MAX_ACCEPTED
+        extra = self.resources.keys() - self.rules.named
+        return name in self.resources or len(extra) < MAX_ACCEPTED
 
     def _add(self, name: ResourceName) -> RelayedResource:
-        if name in self._resources:
-            return self._resources[name]
+        if name in self.resources:
+            return self.resources[name]
         context, report = self._context, self._report
         if resource := self._disallowed.pop(name, None):
-            self._resources[name] = resource
+            self.resources[name] = resource
             resource.allow(allowed=True)
             self._memory_due.set()
             return resource
@@ -380,7 +372,7 @@ class Relay:
             repaired=lambda repairs: report.list_repaired(name, repairs),
         )
         resource = RelayedResource(name, vendors, report, on_saved_state_change=self._memory_due.set)
-        self._resources[name] = resource
+        self.resources[name] = resource
         if self._tasks is not None:
             self._start(resource)
         return resource
@@ -390,7 +382,7 @@ class Relay:
         self._tasks[resource.name] = self._supervised("relay-vendor", resource.run, resource=resource.name)
 
     def _on_directory_change(self, _name: str) -> None:
-        for resource in self._resources.values():
+        for resource in self.resources.values():
             resource.retry_connecting()
 
     async def _save_plugins(self) -> None:
@@ -399,9 +391,9 @@ class Relay:
             await self._memory_due.wait()
             await asyncio.sleep(MEMORY_PAUSE_SECONDS)
             self._memory_due.clear()
-            if not self._rules.listens:
+            if not self.rules.listens:
                 continue
-            vendors = [known for one in self._resources.values() if (known := one.to_remember()) is not None]
+            vendors = [known for one in self.resources.values() if (known := one.to_remember()) is not None]
             try:
                 await in_thread(partial(self._memory.write, vendors), name="relay memory")
             except (OSError, TimeoutError) as error:

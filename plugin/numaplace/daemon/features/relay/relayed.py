@@ -250,7 +250,7 @@ class RelayedResource:
                 self._connect_due.clear()
                 candidates = self._candidates_to_dial()
                 if candidates and self._last_stream_was_short and not any(one.untried for one in candidates):
-                    await self._pause(backoff.pause())
+                    await until_set(self._connect_due, backoff.pause())
                     candidates = self._candidates_to_dial()
                 connected = await self._connect_one_of(candidates)
                 if not self.tried.is_set():
@@ -262,7 +262,7 @@ class RelayedResource:
                     backoff.reset()
                     await self._connect_due.wait()
                 else:
-                    await self._pause(backoff.pause())
+                    await until_set(self._connect_due, backoff.pause())
         except asyncio.CancelledError:
             # numaplace closes this connection itself, so it must not be reported as an outage.
             if self._current is not None:
@@ -450,6 +450,3 @@ class RelayedResource:
             self._report.gave_up(self.name, self._times.grace)
             self._on_saved_state_change()
         self.changed.notify()
-
-    async def _pause(self, seconds: float) -> None:
-        await until_set(self._connect_due, seconds)

@@ -13,7 +13,7 @@ from typing import NamedTuple, cast
 from numaplace.adapters.host.vendor_numa import NumaLookup
 from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.core.model.device import Device
-from numaplace.core.model.names import NO_IDS, DeviceId, Ids
+from numaplace.core.model.names import NO_IDS, DeviceId
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.relayed import RelayedResource
 from numaplace.daemon.features.relay.report import RelayReport
@@ -53,6 +53,9 @@ class RelaySupply:
     object, and the plugin's ListAndWatch stream must stay open when that happens.
     """
 
+    external = True
+    unusable = NO_IDS
+
     def __init__(
         self, relayed: RelayedResource, numa: NumaLookup | None, metrics: Metrics, report: RelayReport
     ) -> None:
@@ -62,10 +65,6 @@ class RelaySupply:
         self._retry_lookup = self._supplied = False
         self._metrics = metrics
         self._report = report
-
-    @property
-    def external(self) -> bool:
-        return True
 
     @property
     def awaited(self) -> bool:
@@ -82,10 +81,6 @@ class RelaySupply:
     @property
     def _plugin(self) -> AttachedPlugin | RelayedResource:
         return self._relayed.attached or self._relayed
-
-    @property
-    def unusable(self) -> Ids:
-        return NO_IDS
 
     @property
     def options(self) -> pb.DevicePluginOptions:

@@ -24,6 +24,7 @@ from numaplace.daemon.features.relay.vendors.connection import VendorConnection
 from numaplace.daemon.features.relay.vendors.device_list import VendorLists
 from numaplace.util.errors import PeerError
 from numaplace.util.pacing import TokenBucket
+from numaplace.util.supervise import end_tasks
 
 LISTS_PER_SECOND = 20.0
 LISTS_AT_ONCE = 50
@@ -173,9 +174,7 @@ class Vendor:
     async def close(self) -> None:
         """Cancel the stream and this object's tasks, and close the connection."""
         self._end("closed by numaplace")
-        for task in tuple(self._tasks):
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await end_tasks(self._tasks)
         if self._connection is not None:
             await self._connection.close()
 

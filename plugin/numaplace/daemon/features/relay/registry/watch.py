@@ -180,7 +180,8 @@ class RegistryWatch:
         backoff = Backoff(first_seconds=FIRST_PAUSE_SECONDS, longest_seconds=LONGEST_PAUSE_SECONDS)
         failures = 0
         while not tracked.settled:
-            await self._wait_for_rate_limit()
+            while pause_seconds := self._pace.take(self._clock()):  # noqa: ASYNC110 - waits for time
+                await asyncio.sleep(pause_seconds)
             try:
                 await self._attempt(tracked)
             except PeerError as error:
@@ -191,13 +192,6 @@ class RegistryWatch:
                 tracked.settled = error.code == _NO_SERVICE
                 if not tracked.settled:
                     await asyncio.sleep(backoff.pause())
-
-    async def _wait_for_rate_limit(self) -> None:
-        while True:
-            pause_seconds = self._pace.take(self._clock())
-            if not pause_seconds:
-                return
-            await asyncio.sleep(pause_seconds)
 
     async def _attempt(self, tracked: _TrackedSocket) -> None:
         async with connected(

@@ -94,12 +94,8 @@ class RegistrationServer:
         self._directories = directories
         self._service = _Service(on_register, on_refused, on_flood, clock)
         self._on_lost = on_lost
-        self._listening = False
+        self.listening = False
         self._changed = asyncio.Event()
-
-    @property
-    def listening(self) -> bool:
-        return self._listening
 
     async def run(self) -> None:
         """Serve until cancelled, and recreate the socket if it is removed.
@@ -130,13 +126,13 @@ class RegistrationServer:
         async with serving(server):
             own_identity = socket_identity(bound)
             bound.rename(path)
-            self._listening = True
+            self.listening = True
             remove_leftovers(path, prefix=OWN_PREFIX)
             try:
                 while socket_identity(path) == own_identity:
                     await self._wait_for_change()
             finally:
-                self._listening = False
+                self.listening = False
                 if socket_identity(path) == own_identity:
                     with suppress(OSError):
                         path.unlink()
