@@ -48,18 +48,20 @@ def offer(device: Any) -> dict[str, Any]:
     return {key: value for key, value in found.items() if value}
 
 
-@pytest.mark.parametrize(("foreign", "is_offered"), [([], False), (["GPU-replaced"], True)])
-def test_a_gpu_in_mig_mode_without_an_instance_is_known_by_the_cdi_file(
-    foreign: list[str], is_offered: bool, host: Any, source: Any
+@pytest.mark.parametrize("replaced", [[], ["GPU-replaced"]])
+def test_a_gpu_that_the_cdi_file_omits_is_offered_with_a_warning(
+    replaced: list[str], host: Any, source: Any
 ) -> None:
-    whole, other = (host.gpu("nvidia", address) for address in ("0000:17:00.0", GPU))
-    for minor in (0, 1):
-        # The driver creates this directory for every GPU.
-        host.tree.path(f"proc/driver/nvidia/capabilities/gpu{minor}/mig").mkdir(parents=True, exist_ok=True)
-    host.cdi_spec("nvidia.com/gpu", ["all", "0", whole, *foreign])
+    """It may have been added later, or be in MIG mode without an instance."""
+    first, added, _ = (host.gpu("nvidia", address) for address in ("0000:17:00.0", GPU, "0000:e1:00.0"))
+    host.tree.file("proc/driver/nvidia/capabilities/gpu2/mig/gi1/access", "")
+    host.cdi_spec("nvidia.com/gpu", ["all", "0", first, *replaced])
     scan = source("gpu", vendor="nvidia").scan()
-    assert [device.id for device in scan.devices] == ([whole, other] if is_offered else [whole])
-    assert ["MIG mode" in entry.reason for entry in scan.left_out] == ([] if is_offered else [True])
+    assert [device.id for device in scan.devices] == [first, added]
+    assert [one.partition(":")[0] for one in scan.warnings] == [f"the CDI files omit {added}"]
+
+    host.cdi_spec("nvidia.com/gpu", ["all", "0", "1", first, added])
+    assert source("gpu", vendor="nvidia").scan().warnings == ()
 
 
 def test_two_vendors_on_one_host_do_not_mix(host: Any, source: Any) -> None:

@@ -66,7 +66,7 @@ class GpuSource:
                 )
                 for unit in units
             ]
-        warnings = self._vendor.warnings(self._host) if devices else ()
+        warnings = self._vendor.warnings(self._host, [one.id for one in devices]) if devices else ()
         return Scan(tuple(devices), tuple(left_out), (*numa.warnings, *self._places.problems, *warnings))
 
     def _why_not(self, function: PciFunction) -> str:

@@ -1,7 +1,7 @@
 """The interface of a GPU vendor's module, and helpers that the modules share."""
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -43,7 +43,7 @@ class GpuVendor:
     - ``units`` returns the devices that one GPU offers, or the reason why it offers none.
     - ``watched`` returns the directories whose changes should cause a new scan.
     - ``left_out`` returns the devices that belong to no GPU, such as unused partitions.
-    - ``warnings`` returns problems that keep containers from using the offered devices.
+    - ``warnings`` returns problems that keep containers from using the offered devices, whose ids it gets.
     """
 
     name: str
@@ -54,7 +54,7 @@ class GpuVendor:
     units: Callable[[PciFunction, GpuHost], tuple[Unit, ...] | str]
     watched: Callable[[HostRoots], tuple[Path, ...]]
     left_out: Callable[[GpuHost], Iterable[LeftOut]] = lambda _: ()
-    warnings: Callable[[GpuHost], Iterable[str]] = lambda _: ()
+    warnings: Callable[[GpuHost, Sequence[str]], Iterable[str]] = lambda *_: ()
 
 
 def drm_nodes(device: StrPath) -> tuple[DeviceNode, ...]:
