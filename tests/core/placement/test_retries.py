@@ -24,6 +24,7 @@ from numaplace.core.state.view import NodeView
 
 TWO_BY_FOUR = ["G G G G", "G G G G"]
 PAIRED = ["(GN) (GN)", "(GN) (GN)"]
+BESIDE_G0 = {"allocated": {GPU: frozenset({"G0"})}, "allocated_mask": 1}
 GOALS = pytest.mark.parametrize("strategy", ["most-allocated", "least-allocated"])
 
 
@@ -400,8 +401,35 @@ def test_a_job_that_fails_on_any_gpus_is_not_split():
 
 
 def test_after_two_failures_a_job_takes_a_farther_nic():
-    node, beside = Node(PAIRED), {"allocated": {GPU: frozenset({"G0"})}, "allocated_mask": 1}
-    assert [one[:2] for one in node.run("train", VF, broken="N0", **beside)] == ["N0", "N0", "N1"]
+    assert [one[:2] for one in Node(PAIRED).run("train", VF, broken="N0", **BESIDE_G0)] == ["N0", "N0", "N1"]
+
+
+@pytest.mark.parametrize("second_fails", [True, False], ids=["both fail", "the other is deleted"])
+def test_pods_that_ran_side_by_side_are_one_attempt(second_fails):
+    node, ports = Node(PAIRED), []
+    for _ in range(3):
+        ranks = sorted((node.start("train", VF, **BESIDE_G0) for _ in range(2)), key=lambda one: one[1])
+        ports.append({ids[:2] for _, ids in ranks})
+        for (pod, _), failed in zip(ranks, (True, second_fails), strict=True):
+            node.end(pod.name, failed=failed, workload=pod.workload)
+    assert ports == [{"N0"}, {"N0"}, {"N1"}]
+
+
+@pytest.mark.parametrize(("between", "port"), [("N0.1", "N0"), ("N2.0", "N1")])
+def test_only_a_success_on_the_same_port_ends_a_row_of_failures(between, port):
+    node = Node(PAIRED)
+    node.fails("sweep", VF, offered="N0.0")
+    node.end(node.start("sweep", VF, offered=between)[0].name, failed=False)
+    node.fails("sweep", VF, offered="N0.0")
+    assert node.start("sweep", VF, **BESIDE_G0)[1][:2] == port
+
+
+def test_failures_before_a_success_do_not_prolong_a_later_row():
+    node = Node(["(GN) (GN) (GN)"])
+    for failed, vf in ((True, "N0.0"), (False, "N0.1"), (True, "N0.0"), (True, "N0.0")):
+        pod, _ = node.start("sweep", VF, offered=vf)
+        node.end(pod.name, failed=failed, workload=pod.workload)
+    assert [node.start("sweep", VF, **BESIDE_G0)[1][:2] == "N0" for _ in range(4)] == [False] * 3 + [True]
 
 
 def test_a_bond_keeps_its_two_ports_after_any_number_of_failures():
