@@ -138,7 +138,7 @@ class AllocationError(NumaplaceError):
     ``out_of`` is set in that case.
     """
 
-    def __init__(self, message: str, *, reason: str, out_of: str = "") -> None:
+    def __init__(self, message: str, *, reason: str) -> None:
         self.reason = reason
-        self.out_of = out_of
+        self.out_of = ""
         super().__init__(message)

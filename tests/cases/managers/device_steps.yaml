@@ -162,13 +162,6 @@
   size: 1
   chosen: []
 
-- id: a container that runs across a kubelet restart needs no registered plugin
-  held: [b0]
-  in_use: [b0]
-  already_running: true
-  size: 1
-  chosen: []
-
 - id: size 0
   devices: {a0: [0]}
   size: 0

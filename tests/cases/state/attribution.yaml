@@ -1,7 +1,6 @@
 # list: pod -> its listed containers, in order, with what each holds (vf0: a VF on NUMA node 0; cpu: exclusive CPUs)
 # specs: pod -> its containers (init/ and side/ mark init containers and sidecars), with limits
 # ask: resource and number; is: the pod, if known; container, request: what is known of it
-# later: what containers after it ask for, if it is an init container
 - id: one candidate of two asks for that
   list: {a: [[]], b: [[]]}
   specs: {a: {c0: {vf: 1}}, b: {c0: {gpu: 1}}}
@@ -75,12 +74,12 @@
   container: c1
   request: {gpu: 2}
   held: []
-- id: containers of one pod that ask for the same
+- id: of containers that ask for the same, the first calls
   list: {a: [[], []]}
   specs: {a: {c0: {vf: 1, gpu: 1}, c1: {vf: 1, gpu: 1}}}
   ask: [vf, 1]
   is: a
-  container: null
+  container: c0
   request: {vf: 1, gpu: 1}
   rest: {gpu: 1}
 - id: an init container is not listed
@@ -90,14 +89,13 @@
   is: a
   container: setup
   request: {vf: 1}
-  later: {gpu: 1}
-- id: an init container hands on what it has to all after it
+- id: an init container calls before those that reuse its devices
   list: {a: [[], []]}
   specs: {a: {init/setup: {vf: 1}, init/more: {vf: 3}, c0: {gpu: 1, vf: 1}, c1: {gpu: 2}}}
   ask: [vf, 1]
   is: a
-  request: null
-  later: {vf: 3, gpu: 2}
+  container: setup
+  request: {vf: 1}
 - id: a sidecar keeps what it has
   list: {a: [[], []]}
   specs: {a: {side/c0: {vf: 1}, c1: {vf: 2}}}
@@ -105,7 +103,6 @@
   is: a
   container: c0
   request: {vf: 1}
-  later: {}
 - id: a container with exclusive CPUs is done, and so are those before it
   list: {a: [[], [cpu], []]}
   specs: {a: {side/c0: {vf: 1}, c1: {cpu: 2}, c2: {vf: 1, gpu: 1}}}

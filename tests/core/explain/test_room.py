@@ -39,7 +39,7 @@ def node(
     return replace(
         NodeView.of(TOPOLOGY, allocatable, pods, devices={GPU: gpus}),
         policy=policy and AlignmentPolicy(policy),
-        cpu_policy=managers and cpu_policy_from(allocatable, cpus, options=CpuPolicyOptions(), static=True),
+        cpu_policy=managers and cpu_policy_from(allocatable, cpus, options=CpuPolicyOptions()),
         machine_memory={numa: {MEMORY: 34 * GIB, HUGE: 2 * GIB} for numa in CPUS},
     )
 

@@ -141,8 +141,6 @@ def test_a_lost_plugin_leaves_the_resource_without_healthy_devices() -> None:
     with pytest.raises(AllocationError) as refusal:
         admit(manager)
     assert refusal.value.reason == "no-healthy-devices"
-    manager.forget(VF)
-    assert admit(manager) == []
 
 
 def test_a_plugin_lost_before_its_first_message_leaves_nothing() -> None:

@@ -40,7 +40,6 @@ def request_of(case: Mapping[str, Any]) -> AllocationRequest:
         held=ids(case["held"]) if "held" in case else None,
         reusable=ids(case.get("reusable", ())),
         affinity=mask_of(case["affinity"]) if "affinity" in case else None,
-        already_running=case.get("already_running", False),
     )
 
 

@@ -61,7 +61,7 @@ def specs_of(case):
 def test_of_two_containers_with_one_amount_the_earlier_calls_first(key, held, container, rest):
     specs = specs_of({"specs": {"p": {key: {"gpu": 1, "vf": 1}, "c1": {"fpga": 1, "vf": 1}}}})
     admission = AdmissionLog().admission_for(first((listed("p", held),)).entries, full("vf"))
-    found = attribute(admission, full("vf"), 1, specs=specs, is_preference=True)
+    found = attribute(admission, full("vf"), 1, specs=specs)
     assert (found.container, set(found.pending)) == (container, set(map(full, rest)))
 
 
@@ -81,8 +81,6 @@ def test_who_asks_for_what(case):
     assert found.request == (wanted and {full(name): amount for name, amount in wanted.items()})
     if "rest" in case:
         assert found.pending == {full(name): amount for name, amount in case["rest"].items()}
-    if "later" in case:
-        assert found.later == {full(name): amount for name, amount in case["later"].items()}
     if "held" in case:
         snapshot = build_snapshot(
             topology=TOPOLOGY, allocatable=Allocatable(), pods=pods, devices={}, taken_at_seconds=0

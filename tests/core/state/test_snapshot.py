@@ -6,7 +6,9 @@ from numaplace.core.model.device import Device
 from numaplace.core.model.mask import mask_of
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
 from numaplace.core.model.topology import NumaTopology
-from numaplace.core.state.snapshot import ContributionCache, DeviceState, Usage, build_snapshot
+from numaplace.core.state.pod_totals import ContributionCache
+from numaplace.core.state.snapshot import build_snapshot
+from numaplace.core.state.usage import DeviceState, Usage
 
 SNAPSHOT_CASES = cases("snapshot.yaml")
 
@@ -58,9 +60,9 @@ def test_devices_say_nodes_health_and_use():
 
 def test_scores_are_those_of_the_kep():
     snapshot = small_node()
-    assert [snapshot.score("gpu", nodes) for nodes in (0b01, 0b10, 0b11)] == [50, 1, 50]
-    assert snapshot.score("vendor/x", 0b01) == 0, "no capacity there: no signal"
-    assert snapshot.score("cpu", 0b10) == 1, "nothing allocated is scored, and is not 0"
+    assert [snapshot.usage("gpu", nodes).score for nodes in (0b01, 0b10, 0b11)] == [50, 1, 50]
+    assert snapshot.usage("vendor/x", 0b01).score == 0, "no capacity there: no signal"
+    assert snapshot.usage("cpu", 0b10).score == 1, "nothing allocated is scored, and is not 0"
 
 
 def test_unknown_names_and_empty_masks_read_as_empty():

@@ -10,7 +10,8 @@ from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.admission import AdmissionLog, partly_allocated_container
 from numaplace.core.state.ledger import GrantLedger
 from numaplace.core.state.list_change import ListChange
-from numaplace.core.state.snapshot import ContributionCache, build_snapshot
+from numaplace.core.state.pod_totals import ContributionCache
+from numaplace.core.state.snapshot import build_snapshot
 
 NODES = (0, 1, 3)
 TOPOLOGY = NumaTopology(NODES, {node: frozenset(range(node * 4, node * 4 + 4)) for node in NODES})
@@ -76,7 +77,7 @@ def test_a_set_of_nodes_is_at_most_the_sum_of_its_nodes(listed, allocatable, dev
             assert usage.allocatable <= sum(one.allocatable for one in inside)
             assert usage.allocated <= sum(one.allocated for one in inside)
             assert usage.free >= 0
-            assert (snapshot.score(name, mask) == 0) == (usage.allocatable == 0)
+            assert (usage.score == 0) == (usage.allocatable == 0)
 
 
 @given(listed=lists, allocatable=allocatables, devices=own, granted=id_sets, offered=id_sets)

@@ -76,10 +76,6 @@ class DeviceManager:
         if resource in self._devices:
             self.publish(resource, [replace(one, healthy=False) for one in self._devices[resource].values()])
 
-    def forget(self, resource: ResourceName) -> None:
-        """Drop a resource whose plugin was unavailable for the kubelet's grace period (5 minutes)."""
-        self._devices.pop(resource, None)
-
     def restart(self) -> None:
         """Simulate a kubelet restart. The checkpoint keeps allocations and resource names, but no devices."""
         self._devices = {resource: DeviceTable() for resource in self._devices}

@@ -48,7 +48,6 @@ class AllocationRequest:
       for it.
     - ``reusable`` are the devices of the pod's earlier init containers.
     - ``affinity`` is the Topology Manager's mask for the container, or ``None`` if there is no hint.
-    - ``already_running`` is true if the kubelet has just started and found the container running.
     """
 
     resource: ResourceName
@@ -58,7 +57,6 @@ class AllocationRequest:
     held: AbstractSet[DeviceId] | None = None
     reusable: AbstractSet[DeviceId] = NO_DEVICES
     affinity: int | None = None
-    already_running: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,8 +168,6 @@ def devices_to_allocate(
             f"the container holds {len(request.held)} of {request.resource} and now requests {request.size}",
             reason=AllocationFailure.REQUEST_CHANGED,
         )
-    if request.already_running:
-        return NO_DEVICES
     healthy = _healthy_devices(request)
     if request.held is not None or request.size == 0:
         return NO_DEVICES

@@ -81,11 +81,11 @@ def why(placement: Placement) -> str:
     return sentence + VENDOR_FAILED[placement.vendor]
 
 
-def pairs_text(pairs: Sequence[Pair], *, most: int = MAX_PAIRS) -> str:
+def pairs_text(pairs: Sequence[Pair]) -> str:
     """Return a text such as ``GPU-08a5… with 0000:17:00.4: PIX`` for each pair, joined by commas."""
-    shown = [f"{pair.ids[0]} with {pair.ids[1]}: {pair.level.label}" for pair in pairs[:most]]
-    if len(pairs) > most:
-        shown.append(f"{len(pairs) - most} more pairs, at worst {worst_level(pairs).label}")
+    shown = [f"{pair.ids[0]} with {pair.ids[1]}: {pair.level.label}" for pair in pairs[:MAX_PAIRS]]
+    if len(pairs) > MAX_PAIRS:
+        shown.append(f"{len(pairs) - MAX_PAIRS} more pairs, at worst {worst_level(pairs).label}")
     return ", ".join(shown)
 
 

@@ -26,10 +26,6 @@ class AnnouncedPods:
     """The UIDs of the pods that a List has shown since their announcement."""
     _kubelet_lost_at: float = float("-inf")
 
-    @property
-    def known(self) -> frozenset[PodKey]:
-        return frozenset(self._announced)
-
     def forgotten(self, *, now_seconds: float) -> AnnouncedPods:
         """Forget which pods were listed, because a restarted kubelet admits all pods again."""
         return AnnouncedPods(self._announced, {}, now_seconds)

@@ -10,7 +10,6 @@ matches, the specs are ignored. A pod that was just recreated is matched with it
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from functools import reduce
 
 from numaplace.core.managers.amounts import amounts_of
 from numaplace.core.model.names import Amounts, Ids, PodKey, ResourceName
@@ -47,7 +46,6 @@ class Specs:
 
 
 NO_SPECS = Specs()
-_NOTHING: Amounts = {}
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,12 +65,6 @@ class Attribution:
     """The part of ``request`` that is still to be allocated after this call.
 
     It omits the call's own resource, and the resources that the container already has.
-    """
-    later: Amounts | None = None
-    """The largest limit of each resource among the containers after the call's init container.
-
-    Those containers may reuse the init container's devices. The mapping is empty if the call cannot be for an
-    init container, and ``None`` if that is not known.
     """
     likely_container: str = ""
     """The container that will probably keep the devices.
@@ -112,28 +104,9 @@ class _Match:
     def allocated(self) -> frozenset[ResourceName]:
         return frozenset(block.resource for block in self.use.devices) if self.use else frozenset()
 
-    @property
-    def later(self) -> Amounts:
-        """The largest limits of the following containers, which may reuse this init container's devices."""
-        in_order = self.pod.in_order
-        return reduce(
-            _larger, (one.limits for one in in_order[in_order.index(self.container) + 1 :]), _NOTHING
-        )
 
-
-def attribute(
-    admission: UnderAdmission,
-    resource: ResourceName,
-    size: int,
-    *,
-    specs: Specs,
-    is_preference: bool = False,
-) -> Attribution:
-    """Find the container of a call for ``size`` devices, among the pods under admission.
-
-    ``is_preference`` is true for GetPreferredAllocation, and false for Allocate. The kubelet skips
-    GetPreferredAllocation for reused devices, so more containers can be ruled out for that call.
-    """
+def attribute(admission: UnderAdmission, resource: ResourceName, size: int, *, specs: Specs) -> Attribution:
+    """Find the container of a GetPreferredAllocation call for ``size`` devices."""
     unknown: list[PodUse] = []
     matches: list[tuple[PodUse, _Match]] = []
     for use in admission.possible:
@@ -152,18 +125,13 @@ def attribute(
     # Containers are admitted in order, and an init container's devices pass to the next one.
     likely_container = min(found, key=lambda match: match.container.kind is ContainerKind.INIT).container.name
     is_next = found[0].use is not None or found[0].container.kind is ContainerKind.INIT
-    if is_preference and admission.pod is not None and is_next:
+    if admission.pod is not None and is_next:
         # The call is for the first matching container. It cannot be for a later container with the same
         # number of devices. If the later container reuses an init container's devices, it gets no call at
         # all. Otherwise its call comes only after the List shows the devices of the first container.
         del found[1:]
     requests = [amounts_of(match.pod, match.container) for match in found]
     request = requests[0] if all(one == requests[0] for one in requests) else None
-    # ``later`` needs only the first matching init container of each pod. The containers that follow it
-    # include those that follow any other matching init container.
-    first_init = {
-        match.pod.key: match for match in reversed(found) if match.container.kind is ContainerKind.INIT
-    }
     allocated = found[0].allocated if len(found) == 1 else frozenset((resource,))
     return Attribution(
         admission,
@@ -173,13 +141,8 @@ def attribute(
         pending={
             name: amount for name, amount in (request or {}).items() if name not in allocated | {resource}
         },
-        later=reduce(_larger, (match.later for match in first_init.values()), _NOTHING),
         likely_container=likely_container,
     )
-
-
-def _larger(a: Amounts, b: Amounts) -> Amounts:
-    return {name: max(a.get(name, 0), b.get(name, 0)) for name in {**a, **b}}
 
 
 def attributed_container(attribution: Attribution) -> ContainerUse | None:

@@ -22,8 +22,6 @@ from numaplace.core.state.doubts import NO_DOUBTS, Doubts
 from numaplace.core.state.pod_totals import ContributionCache, ResourceState, Totals
 from numaplace.core.state.usage import NO_USAGE, DeviceState, Tally, Usage, node_memory, tally_of
 
-__all__ = ["ContributionCache", "DeviceState", "Snapshot", "Usage", "build_snapshot"]
-
 NO_STATE = ResourceState(EMPTY_TABLE, frozenset(), Tally())
 NOTHING_HELD: IdsByResource = {}
 
@@ -69,10 +67,6 @@ class Snapshot:
     def usage(self, resource: ResourceName, mask: int) -> Usage:
         tally = self.tallies.get(resource)
         return NO_USAGE if tally is None else tally.usage(mask)
-
-    def score(self, resource: ResourceName, mask: int) -> int:
-        tally = self.tallies.get(resource)
-        return 0 if tally is None else tally.score(mask)
 
     def per_node(self, resource: ResourceName) -> Mapping[int, Usage]:
         """Return the usage of each NUMA node. A device of several NUMA nodes counts on each of them."""

@@ -31,7 +31,8 @@ from numaplace.core.model.topology import NumaTopology
 from numaplace.core.state.claims import Claims
 from numaplace.core.state.first_touch import with_first_touch
 from numaplace.core.state.node_state import NodeState
-from numaplace.core.state.snapshot import ContributionCache, Snapshot, build_snapshot
+from numaplace.core.state.pod_totals import ContributionCache
+from numaplace.core.state.snapshot import Snapshot, build_snapshot
 from numaplace.core.topology_manager.options import PolicyName, PolicyOptions
 
 Devices = Mapping[ResourceName, Mapping[DeviceId, Device]]

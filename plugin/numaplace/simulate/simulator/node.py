@@ -27,7 +27,8 @@ from numaplace.core.model.podresources import (
 )
 from numaplace.core.pinning.allocator import NO_MEMORY
 from numaplace.core.prediction.predict import NOTHING_WITHHELD, Withheld
-from numaplace.core.state.snapshot import ContributionCache, Snapshot, build_snapshot
+from numaplace.core.state.pod_totals import ContributionCache
+from numaplace.core.state.snapshot import Snapshot, build_snapshot
 from numaplace.core.state.view import NodeView
 from numaplace.core.steering.published_topology import published_devices
 from numaplace.core.topology_manager.hint import Hint
