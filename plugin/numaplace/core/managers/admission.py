@@ -16,7 +16,7 @@ from typing import Protocol
 
 from numaplace.core.managers.node_fit import NODE_FULL_MESSAGE
 from numaplace.core.model.names import ResourceName
-from numaplace.core.model.pod import Container, Pod
+from numaplace.core.model.pod import Container, Pod, PodUid
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.merge import ProvidersHints
@@ -56,6 +56,21 @@ class Scope(StrEnum):
 
     CONTAINER = "container"
     POD = "pod"
+
+
+class ResourcePolicy[S](Protocol):
+    """The CPU or memory manager's policy. ``S`` is immutable, so a failed ``allocate`` changes nothing."""
+
+    def initial_state(self) -> S: ...
+
+    def container_hints(self, state: S, pod: Pod, container: Container) -> Hints: ...
+
+    def pod_hints(self, state: S, pod: Pod) -> Hints: ...
+
+    def allocate(self, state: S, pod: Pod, container: Container, affinity: Hint) -> S:
+        """Return the state with the container's resources allocated, or raise ``AllocationError``."""
+
+    def remove(self, state: S, pod: PodUid, container: str) -> S: ...
 
 
 class HintProvider(Protocol):

@@ -8,7 +8,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from numaplace.core.managers.admission import HintProvider, Hints, Merge, Outcome, Scope, admit
+from numaplace.core.managers.admission import (
+    HintProvider,
+    Hints,
+    Merge,
+    Outcome,
+    ResourcePolicy,
+    Scope,
+    admit,
+)
 from numaplace.core.managers.device_hints import container_device_hints, pod_device_hints
 from numaplace.core.managers.device_manager import ContainerRequest, DeviceManager
 from numaplace.core.managers.devices import PreferredCall
@@ -23,22 +31,6 @@ Answer = Callable[[PreferredCall, Pod, Container], Sequence[DeviceId] | None]
 
 The real call names neither the pod nor the container, so a real plugin has to infer them.
 """
-
-
-class ResourcePolicy[S](Protocol):
-    """The policy of the CPU or the memory manager. ``S`` is its immutable state."""
-
-    def initial_state(self) -> S: ...
-
-    def container_hints(self, state: S, pod: Pod, container: Container) -> Hints: ...
-
-    def pod_hints(self, state: S, pod: Pod) -> Hints: ...
-
-    def allocate(self, state: S, pod: Pod, container: Container, affinity: Hint) -> S:
-        """Return the state with the container's resources allocated, or raise ``AllocationError``."""
-        ...
-
-    def remove(self, state: S, pod: PodUid, container: str) -> S: ...
 
 
 class RemovingProvider(HintProvider, Protocol):

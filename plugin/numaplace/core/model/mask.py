@@ -47,16 +47,6 @@ def is_subset(inner: int, outer: int) -> bool:
     return inner & ~outer == 0
 
 
-def is_narrower(a: int, b: int) -> bool:
-    """Return whether ``a`` is narrower than ``b`` (bitmask.IsNarrowerThan).
-
-    The mask with fewer NUMA nodes is narrower. Of two equally wide masks, the smaller number is narrower.
-    """
-    if width(a) == width(b):
-        return a < b
-    return width(a) < width(b)
-
-
 def masks_by_width(nodes: Iterable[int], *, smallest: int = 1) -> Iterator[int]:
     """Yield every mask over ``nodes`` of at least ``smallest`` bits, narrow first (bitmask.IterateBitMasks).
 

@@ -1,9 +1,10 @@
 """The CPU manager's policies by name. Follows kubelet ``cpu_manager.go`` and ``policy_none.go``."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
+from numaplace.core.managers.admission import ResourcePolicy
 from numaplace.core.managers.cpu.options import CpuPolicyOptions, check_cpu_options, parse_cpu_options
 from numaplace.core.managers.cpu.state import CpuState
 from numaplace.core.managers.cpu.static import NO_PREFERENCE, CpuHints, StaticCpuPolicy
@@ -13,24 +14,16 @@ from numaplace.core.topology_manager.hint import Hint
 from numaplace.core.topology_manager.options import PolicyName
 from numaplace.util.errors import InputError, OptionError
 
+CPU_POLICIES = ("none", "static")
+"""The values of ``cpuManagerPolicy``."""
 
-class CpuPolicy(Protocol):
-    """A CPU manager policy. Its methods return a new state, so a failed ``allocate`` changes nothing."""
+
+class CpuPolicy(ResourcePolicy[CpuState], Protocol):
+    """A CPU manager policy."""
 
     @property
     def allocatable(self) -> frozenset[int]:
         """The CPUs that can be assigned exclusively."""
-
-    def initial_state(self) -> CpuState: ...
-
-    def container_hints(self, state: CpuState, pod: Pod, container: Container) -> CpuHints: ...
-
-    def pod_hints(self, state: CpuState, pod: Pod) -> CpuHints: ...
-
-    def allocate(self, state: CpuState, pod: Pod, container: Container, affinity: Hint) -> CpuState:
-        """Return the state in which the container has its CPUs; raises ``AllocationError``."""
-
-    def remove(self, state: CpuState, pod: PodUid, container: str) -> CpuState: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,36 +74,22 @@ class CpuPolicyConfig:
         return options
 
 
-def _none(topology: CpuTopology, config: CpuPolicyConfig) -> NoneCpuPolicy:
-    if config.options:
-        raise OptionError(
-            f"the CPU Manager policy 'none' takes no options, given: {', '.join(sorted(config.options))}"
-        )
-    return NoneCpuPolicy()
-
-
-def _static(topology: CpuTopology, config: CpuPolicyConfig) -> StaticCpuPolicy:
-    return StaticCpuPolicy.of(
-        topology,
-        config.static_options(topology),
-        reserved_millicores=config.reserved_millicores,
-        reserved_cpus=config.reserved_cpus,
-    )
-
-
-CPU_POLICIES: Mapping[str, Callable[[CpuTopology, CpuPolicyConfig], CpuPolicy]] = {
-    "none": _none,
-    "static": _static,
-}
-"""The constructor for each value of ``cpuManagerPolicy``."""
-
-
 def cpu_policy_for(name: str, topology: CpuTopology, *, config: CpuPolicyConfig) -> CpuPolicy:
     """Return the policy of that name, checked against the machine (``NewManager``).
 
     Raises ``InputError``, or ``OptionError`` for an option. The message names the valid values.
     """
-    make = CPU_POLICIES.get(name)
-    if make is None:
+    if name not in CPU_POLICIES:
         raise InputError(f"invalid CPU Manager policy {name!r}: must be one of {', '.join(CPU_POLICIES)}")
-    return make(topology, config)
+    if name == "static":
+        return StaticCpuPolicy.of(
+            topology,
+            config.static_options(topology),
+            reserved_millicores=config.reserved_millicores,
+            reserved_cpus=config.reserved_cpus,
+        )
+    if config.options:
+        raise OptionError(
+            f"the CPU Manager policy 'none' takes no options, given: {', '.join(sorted(config.options))}"
+        )
+    return NoneCpuPolicy()

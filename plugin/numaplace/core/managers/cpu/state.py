@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from numaplace.core.managers.cpu.bits import bits_of, cpus_of
+from numaplace.core.model.mask import union_of
 from numaplace.core.model.pod import PodUid
 
 ContainerKey = tuple[PodUid, str]
@@ -49,10 +50,7 @@ class CpuState:
     @property
     def exclusive_bits(self) -> int:
         """All CPUs that some container has exclusively (``getTotalAssignedExclusiveCPUs``)."""
-        total = 0
-        for bits in self.assigned_bits.values():
-            total |= bits
-        return total
+        return union_of(self.assigned_bits.values())
 
     def reusable(self, uid: PodUid) -> int:
         return self.reuse_bits if self.reuse_pod == uid else 0

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from numaplace.core.managers.cpu.bits import bits_of, cpus_of
-from numaplace.core.model.mask import mask_of, masks_by_width, nodes_of
+from numaplace.core.model.mask import mask_of, masks_by_width, nodes_of, union_of
 from numaplace.util.errors import InputError
 
 # ``CpuTopology.numa_masks`` stores every set of NUMA nodes. If more NUMA nodes than this have CPUs, the sets
@@ -159,10 +159,7 @@ class CpuTopology:
 
     def bits_in_sockets_of(self, nodes: Iterable[int]) -> int:
         """Return the CPUs of every socket that has a CPU in one of the NUMA nodes."""
-        bits = 0
-        for socket in self.sockets_of(nodes):
-            bits |= self.sockets[socket]
-        return bits
+        return union_of(self.sockets[socket] for socket in self.sockets_of(nodes))
 
     def sockets_of(self, nodes: Iterable[int]) -> frozenset[int]:
         """Return the ids of the sockets of the NUMA nodes (``SocketsInNUMANodes``)."""
@@ -170,11 +167,7 @@ class CpuTopology:
 
     def bits_of_cores_of(self, bits: int) -> int:
         """Return all CPUs of the cores that have a CPU in ``bits``."""
-        whole = 0
-        for core_bits in self.cores.values():
-            if core_bits & bits:
-                whole |= core_bits
-        return whole
+        return union_of(core_bits for core_bits in self.cores.values() if core_bits & bits)
 
     def mask_sizes(self) -> Iterable[MaskSize]:
         """Return every set of NUMA nodes with CPUs, smallest first, in the kubelet's order.
@@ -207,8 +200,6 @@ def _mask_sizes(numa: Level, sockets_in_numa: Nested) -> Iterable[MaskSize]:
     mask_of(numa)  # raises for node ids that no affinity mask can hold
     for mask in masks_by_width(numa):
         nodes = nodes_of(mask)
-        bits = 0
-        for node in nodes:
-            bits |= numa[node]
+        bits = union_of(map(numa.__getitem__, nodes))
         sockets = {socket for node in nodes for socket, _ in sockets_in_numa[node]}
         yield MaskSize(mask, len(nodes), bits, bits.bit_count(), len(sockets))

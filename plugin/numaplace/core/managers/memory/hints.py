@@ -15,7 +15,7 @@ from itertools import takewhile
 
 from numaplace.core.managers.memory.machine import MachineMemory, Sizes
 from numaplace.core.managers.memory.reuse import MaskAndType
-from numaplace.core.model.mask import is_narrower, mask_of, masks_by_width, nodes_of, width
+from numaplace.core.model.mask import mask_of, masks_by_width, nodes_of, width
 from numaplace.core.model.names import ResourceName
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.topology_manager.hint import Hint, LazyHints
@@ -151,15 +151,8 @@ def _score(machine: MachineMemory, mask: int, type_: ResourceName) -> int:
 
 
 def best_hint(hints: Sequence[Hint]) -> Hint | None:
-    """Return the narrowest preferred hint, or else the narrowest hint; ``None`` if there are no hints."""
-    best: Hint | None = None
-    for hint in hints:
-        if best is None or _is_better(hint, best):
-            best = hint
-    return best
+    """Return the narrowest preferred hint, or else the narrowest hint; ``None`` if there are no hints.
 
-
-def _is_better(hint: Hint, best: Hint) -> bool:
-    if hint.preferred != best.preferred:
-        return hint.preferred
-    return is_narrower(hint.mask or 0, best.mask or 0)
+    Of two equally wide masks, the smaller number is narrower (``bitmask.IsNarrowerThan``).
+    """
+    return min(hints, key=lambda one: (not one.preferred, width(one.mask or 0), one.mask or 0), default=None)

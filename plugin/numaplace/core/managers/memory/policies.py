@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
+from numaplace.core.managers.admission import ResourcePolicy
 from numaplace.core.managers.memory.hints import Hints
 from numaplace.core.managers.memory.machine import MachineMemory
 from numaplace.core.managers.memory.static import MemoryState, static_policy
@@ -15,18 +16,8 @@ from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.topology_manager.hint import Hint
 
 
-class MemoryPolicy(Protocol):
+class MemoryPolicy(ResourcePolicy[MemoryState], Protocol):
     """A memory manager policy; ``StaticMemoryPolicy`` describes the methods."""
-
-    def initial_state(self) -> MemoryState: ...
-
-    def container_hints(self, state: MemoryState, pod: Pod, container: Container) -> Hints: ...
-
-    def pod_hints(self, state: MemoryState, pod: Pod) -> Hints: ...
-
-    def allocate(self, state: MemoryState, pod: Pod, container: Container, affinity: Hint) -> MemoryState: ...
-
-    def remove(self, state: MemoryState, uid: PodUid, container: str) -> MemoryState: ...
 
     def blocks(self, state: MemoryState, uid: PodUid, container: str) -> tuple[MemoryBlock, ...]: ...
 
