@@ -4,7 +4,7 @@ import argparse
 import json
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
 
@@ -118,6 +118,13 @@ def table_parser(prog: str, description: str | None, *, seeds: int, jobs: int) -
     parser.add_argument("--jobs", type=positive, default=jobs, help=f"counted jobs per trace ({jobs})")
     parser.add_argument("--processes", type=positive, default=os.cpu_count(), help="default: one per CPU")
     return parser
+
+
+def print_table(rows: Iterable[Sequence[str]]) -> None:
+    """Print each row of a Markdown table as soon as it is computed."""
+    for cells in rows:
+        sys.stdout.write(f"| {' | '.join(cells)} |\n")
+        sys.stdout.flush()
 
 
 def positive(text: str) -> int:

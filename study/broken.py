@@ -24,7 +24,7 @@ from numaplace.core.state.view import NodeView
 from numaplace.simulate.scenario.records import Create, Delete
 from numaplace.simulate.simulator.results import Created
 
-from study.__main__ import table_parser
+from study.__main__ import print_table, table_parser
 from study.cluster import NVIDIA, PACK, SECOND, Setup, SimulatedCluster
 from study.node import Books, Held
 from study.play import pod_of, simulator_of
@@ -189,9 +189,7 @@ def table(*, seeds: int, jobs: int, processes: int) -> Iterator[Sequence[str]]:
 
 def main(argv: Sequence[str] | None = None) -> int:
     arguments = table_parser("python -m study.broken", __doc__, seeds=SEEDS, jobs=JOBS).parse_args(argv)
-    for cells in table(seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes):
-        sys.stdout.write(f"| {' | '.join(cells)} |\n")
-        sys.stdout.flush()
+    print_table(table(seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes))
     return 0
 
 

@@ -23,7 +23,7 @@ from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.state.attribution import Specs
 from numaplace.core.state.node_state import NodeState
 
-from study.__main__ import table_parser
+from study.__main__ import print_table, table_parser
 from study.broken import RETRIES
 from study.stats import estimate
 
@@ -220,9 +220,7 @@ def table(*, seeds: int, jobs: int, processes: int) -> Iterator[Sequence[str]]:
 def main(argv: Sequence[str] | None = None) -> int:
     parser = table_parser("python -m study.broken_shares", __doc__, seeds=SEEDS, jobs=JOBS)
     arguments = parser.parse_args(argv)
-    for cells in table(seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes):
-        sys.stdout.write(f"| {' | '.join(cells)} |\n")
-        sys.stdout.flush()
+    print_table(table(seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes))
     return 0
 
 

@@ -15,7 +15,7 @@ from numaplace.simulate.plugins.choice import vendors_of
 from numaplace.simulate.scenario.records import Enforcement, Scenario
 from numaplace.simulate.simulator.run import Simulator
 
-from study.__main__ import table_parser
+from study.__main__ import print_table, table_parser
 from study.play import admissions
 from study.stats import estimate
 from study.traces import generate
@@ -100,9 +100,7 @@ def table(rows: Sequence[Row], *, seeds: int, jobs: int, processes: int) -> Iter
 
 def main(argv: Sequence[str] | None = None, *, rows: Sequence[Row] = ROWS) -> int:
     arguments = table_parser("python -m study.links", __doc__, seeds=SEEDS, jobs=JOBS).parse_args(argv)
-    for cells in table(rows, seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes):
-        sys.stdout.write(f"| {' | '.join(cells)} |\n")
-        sys.stdout.flush()
+    print_table(table(rows, seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes))
     return 0
 
 

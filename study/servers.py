@@ -14,7 +14,7 @@ from numaplace.simulate.scenario.load import load_scenario
 from numaplace.simulate.scenario.records import Enforcement, Machine, Scenario
 from numaplace.simulate.simulator.run import Simulator
 
-from study.__main__ import table_parser
+from study.__main__ import print_table, table_parser
 from study.play import admissions
 from study.stats import estimate
 from study.traces import generate
@@ -109,9 +109,7 @@ def table(rows: Sequence[Row], *, seeds: int, jobs: int, processes: int) -> Iter
 def main(argv: Sequence[str] | None = None, *, rows: Sequence[Row] = ROWS) -> int:
     parser = table_parser("python -m study.servers", __doc__, seeds=SEEDS, jobs=JOBS)
     arguments = parser.parse_args(argv)
-    for cells in table(rows, seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes):
-        sys.stdout.write(f"| {' | '.join(cells)} |\n")
-        sys.stdout.flush()
+    print_table(table(rows, seeds=arguments.seeds, jobs=arguments.jobs, processes=arguments.processes))
     return 0
 
 

@@ -10,7 +10,7 @@ from statistics import fmean
 
 from numaplace.util.errors import InputError
 
-from study.__main__ import positive
+from study.__main__ import positive, print_table
 from study.cluster import Setup
 from study.recorded import WEEK_HOURS, Burst, bursts_of, steady_load
 from study.replay import MEASURES, NODES, SEEDS, cell, check_size, means_of, setups
@@ -91,9 +91,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 2
     bursts = bursts_of(trace.jobs)
     loads = [mixed_load(bursts, services, nodes=arguments.nodes, seed=n) for n in range(arguments.seeds)]
-    for cells in table(loads, nodes=arguments.nodes, processes=arguments.processes):
-        sys.stdout.write(f"| {' | '.join(cells)} |\n")
-        sys.stdout.flush()
+    print_table(table(loads, nodes=arguments.nodes, processes=arguments.processes))
     return 0
 
 
