@@ -83,6 +83,15 @@ async def start_server(server: aio.Server) -> None:
     await to_the_end(server.start())
 
 
+async def stop_server(server: aio.Server, grace_seconds: float | None) -> None:
+    """Stop a server, and give its pending calls ``grace_seconds`` to finish.
+
+    If the calling task is cancelled meanwhile, the cancellation takes effect after the server has stopped.
+    If grpcio's stop were cancelled half-way, the pending calls would keep running.
+    """
+    await to_the_end(server.stop(grace_seconds))
+
+
 async def to_the_end(operation: Coroutine[Any, Any, None]) -> None:
     """Run an operation to its end. If the caller is cancelled, that takes effect only afterwards."""
     task = asyncio.create_task(operation)
@@ -101,8 +110,7 @@ async def serving(server: aio.Server) -> AsyncIterator[None]:
         await start_server(server)
         yield
     finally:
-        # If grpcio's stop were cancelled half-way, the pending calls would keep running.
-        await to_the_end(server.stop(None))
+        await stop_server(server, None)
 
 
 async def response_of[T](call: Awaitable[T], *, what: str) -> T:
