@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 import pytest
-from cluster_site import NODE, env_of
+from cluster_site import NODE, attributes, env_of, free
 from daemon_site import MACHINE, VF, build_site, fetch, until
 from doubles.apiserver import FakeApiServer
 from doubles.runtime import FakeRuntime
@@ -64,13 +64,14 @@ class LabelNode(Node):
         super().__init__(site, runtime)
         self.api, self.has_specs = api, True
 
-    def exclusive(self, strategy="least-allocated", *, memory="prefer"):
+    def exclusive(self, strategy="least-allocated", *, memory="prefer", **more):
         return self.serving(
             "exclusive",
             nri={"reservedCPUs": "0,8", "memory": memory},
             strategy=strategy,
             placement={"scope": "pod"},
             env=env_of(self.site, self.api) if self.has_specs else None,
+            **more,
         )
 
     def publish(self, name, boxes, label=None, *, owner=None, **spec):
@@ -97,12 +98,15 @@ class LabelNode(Node):
         for one in boxes:
             await self.start(sandbox, one.name, one.cgroup)
 
-    async def hints(self):
-        """Return the details of the warnings of ``doctor`` about NRI, by their codes."""
+    async def document(self, command):
         env = {"NUMAPLACE_CONFIG": str(self.site.root / "config.yaml")}
         console = Console(out=io.StringIO(), err=io.StringIO(), env=env)
-        await asyncio.to_thread(main, ["doctor", "-ojson"], console)
-        found = json.loads(console.out.getvalue())["findings"]
+        await asyncio.to_thread(main, [command, "-ojson"], console)
+        return json.loads(console.out.getvalue())
+
+    async def hints(self):
+        """Return the details of the warnings of ``doctor`` about NRI, by their codes."""
+        found = (await self.document("doctor"))["findings"]
         return {
             one["code"]: one["detail"] for one in found if (one["check"], one["level"]) == ("nri", "warning")
         }
@@ -313,3 +317,28 @@ async def test_the_state_and_the_fit_labels_count_what_the_label_pins(node):
             for some in ((), arrivals[:1], arrivals[1:])
         ]
         assert free == [11, 8, 11]
+
+
+async def test_assess_report_and_the_zones_count_what_the_label_pins(node):
+    """Three labelled databases are packed, and a Guaranteed pod declines. The goal then becomes spread."""
+    boxes = [DATABASE._replace(cpus=(2, 2)), BACKUP]
+    async with node.exclusive("most-allocated") as served:
+        for name in ("a", "b", "c"):
+            await node.launch(served, name, boxes, "true", owner="StatefulSet")
+        await node.launch(served, "declines", [DATABASE], "false", owner="StatefulSet")
+    await node.runtime.until_connected(connected=False)
+    kubelet = node.site.document()["kubelet"] | {"configFile": str(node.site.kubelet_file())}
+    async with node.exclusive(cluster={"nodeResourceTopology": True}, kubelet=kubelet):
+        # Neither of the schedulers' rules for the other method counts a Burstable pod.
+        await until(lambda: attributes(node.api).get("nodeTopologyPodsFingerprintMethod") == "all")
+        await until(lambda: free(node.api, "cpu") == [1, 7])
+        assert free(node.api, "memory") == [20 * GIB, 32 * GIB]
+        [group], [balance] = (
+            (await node.document("assess"))["groups"],
+            (await node.document("report"))["balance"],
+        )
+    assert (group["containers"], group["now"]["unpinnedContainers"]) == (3, 0)
+    unpinned = {one["enforcement"]: one["unpinnedContainers"] for one in group["estimates"]}
+    assert unpinned == {"off": 3, "preferred": 3, "nri": 0}
+    assert (balance["imbalancePercent"], balance["imbalanceAfterPercent"]) == ({"cpu": 85.7}, {"cpu": 28.6})
+    assert len(balance["recreate"]) == 1
