@@ -158,6 +158,14 @@ def test_free_cpus_beside_full_memory_do_not_attract_an_unaligned_container(unbo
     assert cpus_by_node(planned.containers["main"].holding) == expected
 
 
+@pytest.mark.parametrize("policy", [PolicyName.RESTRICTED, PolicyName.SINGLE_NUMA_NODE])
+def test_under_a_strict_policy_an_unaligned_container_leaves_cpus_beside_the_free_gpus(policy):
+    node = allocator(policy=policy)
+    ledger = plan(node, filled(node, (3, 2), (2, 2)), pod("large", cpu=6)).ledger
+    planned = plan(node, ledger, pod("next", cpu=3, gpu=1), devices=gpus("gpu-0-0", count=1))
+    assert (planned.refusal, cpus_by_node(planned.containers["main"].holding)) == ("", {1: 3})
+
+
 @pytest.mark.parametrize(("gib", "expected"), [((2, 20), 0), ((20, 2), 1), ((2, 2), 1)])
 def test_cpus_that_fit_either_numa_node_go_beside_the_most_of_their_memory(gib, expected):
     node = allocator()
