@@ -12,7 +12,6 @@ import pytest
 from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.helm import Helm
-from cluster.releases import released_chart
 from cluster.shell import REPOSITORY
 from harness.waiters import until
 
@@ -92,12 +91,10 @@ def cluster(tmp_path):
         yield cluster
 
 
-def test_the_example_files_let_pods_be_created_after_a_release_with_system_classes(cluster, tmp_path):
+def test_the_example_files_let_pods_be_created(cluster):
     cluster.set_node(GPU_TAINTS)
-    chart = released_chart(tmp_path, "0.14.0")
-    cluster.run(f"{INSTALL} --create-namespace".replace("charts/numaplace", str(chart)))
-    upgrade = "helm upgrade numaplace charts/numaplace -n numaplace"
-    assert "system-node-critical evicts users' pods" in cluster.run(f"{upgrade} --reuse-values")
+    critical_gate = "--set gate.priorityClassName=system-cluster-critical"
+    assert "evicts users' pods" in cluster.run(f"{INSTALL} --create-namespace {critical_gate}")
     said = cluster.doctor_says(
         "DaemonSet numaplace/numaplace cannot create pods",
         "Deployment numaplace/numaplace-gate cannot create pods",
@@ -106,7 +103,7 @@ def test_the_example_files_let_pods_be_created_after_a_release_with_system_class
     )
     assert "kubectl label node" not in said
     cluster.run("kubectl label namespace numaplace pod-security.kubernetes.io/enforce=baseline")
-    assert "WARNING" not in cluster.run(f"{upgrade} --reset-then-reuse-values")
+    assert "WARNING" not in cluster.run(INSTALL.replace("install", "upgrade"))
     cluster.doctor_says("violates PodSecurity", "namespace.yaml")
 
     cluster.run("kubectl apply -f docs/examples/namespace.yaml")

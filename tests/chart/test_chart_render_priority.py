@@ -157,7 +157,7 @@ def test_the_reused_requests_of_0_15_0_are_refused_with_a_remedy(tmp_path):
 
 
 @pytest.mark.parametrize(("goal", "keys"), [("pack", 2), ("observe", 1), ("", 1)])
-def test_the_reused_classes_of_0_14_0_are_warned_of(goal, keys, tmp_path):
+def test_system_classes_with_requests_are_warned_of(goal, keys, tmp_path):
     classes = f"--set=priorityClassName={CRITICAL},gate.priorityClassName=system-cluster-critical"
     line = (*reusing("0.15.0", goal, tmp_path), classes)
     said = warnings_of(Rendered(helm(*line)))
