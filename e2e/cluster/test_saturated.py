@@ -2,7 +2,8 @@
 
 The twin is the same node before the installation. Its device plugin requests no CPU either. The weights are
 those of cgroup v2, also on a machine with v1. There, ``NUMAPLACE_E2E_WEIGHTS=v1`` takes those of v1, with
-which the tests give figures until they fail. Other programs on the machine reduce the daemon's share further.
+which the tests give figures until they fail, unless ``NUMAPLACE_E2E_REMEDY=1`` adds the manual's remedy.
+Other programs on the machine reduce the daemon's share further.
 """
 
 import json
@@ -27,6 +28,7 @@ HELM = "helm upgrade --install numaplace charts/numaplace -n numaplace -f values
 AS_WITH_V2 = not IS_V2 and os.environ.get("NUMAPLACE_E2E_WEIGHTS") != "v1"
 JOB_MILLICORES = shares(0) * weight(1000) if AS_WITH_V2 else 1000
 """For each core. With v1, a smaller request has v2's ratio to a container that requests nothing."""
+REMEDY = {"resources": {"requests": {"cpu": "250m"}}, "priorityClassName": "system-node-critical"}
 SMALL = {"cpu": 1, "memory": "64Mi"}
 COUNT = 4 if IS_V2 or AS_WITH_V2 else 2
 
@@ -66,6 +68,8 @@ def install(fresh: Fresh, **values: object) -> None:
     fresh.shell("cp docs/examples/values.yaml . && kubectl apply -f docs/examples/namespace.yaml")
     gate = {"replicas": 1, "nodeSelector": {"kubernetes.io/hostname": fresh.site.other.name}}
     add_values(fresh, {"goal": "spread", "gate": gate, **values})
+    if os.environ.get("NUMAPLACE_E2E_REMEDY"):
+        add_values(fresh, REMEDY)
     fresh.shell(f"kubectl label node {fresh.site.node.name} numaplace.io/enabled=true")
     fresh.shell(f"{HELM} --wait")
 
@@ -115,12 +119,14 @@ def test_pods_and_commands(fresh: Fresh) -> None:
     assert restarts(fresh) == 0
 
 
-def test_an_upgrade(fresh: Fresh) -> None:
+@pytest.mark.parametrize("marker", [{}, {MARKER: 1}], ids=["attached", "marked"])
+def test_an_upgrade(fresh: Fresh, marker: Mapping[str, int]) -> None:
     """Pods keep arriving, and must run, until the new daemon has taken over."""
     node = fresh.site.node
     fresh.deploy(GPU_OPERATOR)
     install(fresh)
     wait_until_attached(fresh, GPU_OPERATOR)
+    until(lambda: node.allocatable().get(MARKER), "the marker")
     old, deadline = node.daemon_pod(), time.monotonic() + 900
 
     def has_taken_over() -> bool:
@@ -132,7 +138,7 @@ def test_an_upgrade(fresh: Fresh) -> None:
         fresh.shell(f"{HELM} --set podAnnotations.changed=yes")
         while not has_taken_over():
             assert time.monotonic() < deadline
-            pod = Pod.of(unique("pod"), SMALL | {NVIDIA: 1})
+            pod = Pod.of(unique("pod"), SMALL | {NVIDIA: 1} | marker)
             run_one_by_one(node, [pod], limit_seconds=180)
             fresh.shell(f"kubectl delete pod --grace-period=1 {pod.name}")
     assert restarts(fresh) == 0
