@@ -246,6 +246,19 @@ async def test_from_follow_to_exclusive_and_back_with_containers_that_updates_ha
         assert [cpus(node, made) for made in (plain, large, device, foreign)] == [ALL, ALL, beside, {0, 8}]
 
 
+async def test_a_container_that_follow_gives_all_cpus_back_is_also_unbound(node):
+    async with node.serving("exclusive", nri={"memory": True}):
+        made = [
+            await run(node, "whole", 2),
+            await run(node, "shared", 0.5),
+            await run(node, "vf", 2, {VF: 1}),
+        ]
+        plain = await node.run("plain")
+    assert all(one.resources.mems in ("0", "1") for one in made)
+    async with node.serving("follow", nri={"memory": True}):
+        assert [node.now(one).mems for one in (*made, plain)] == ["0-1", "0-1", made[2].resources.mems, ""]
+
+
 async def test_follow_unbinds_memory_that_a_resize_has_made_too_large(node):
     async with node.serving("follow", nri={"memory": True}):
         made = await run(node, "pod", 2, {VF: 1})
