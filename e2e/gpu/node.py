@@ -213,7 +213,7 @@ class GpuNode:
 
 
 def _prepare() -> None:
-    """Give the loopback interface the node's address, and keep the kubelet from setting kernel tunables."""
+    """Give the node its address and device nodes, and keep the kubelet from setting kernel tunables."""
     with socket.socket() as control:
         fcntl.ioctl(control, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
         address = struct.pack("16sH2x4s16x", b"lo:1", socket.AF_INET, socket.inet_aton(NODE.address))
@@ -222,6 +222,9 @@ def _prepare() -> None:
         if (target := Path("/proc/sys", name)).exists():
             (file := SCRATCH / name.replace("/", ".")).write_text(f"{value}\n")
             subprocess.run(["mount", "--bind", file, target], check=True)
+    # If the driver root has a directory dev, even an empty one, NVIDIA's plugin looks only there for devices.
+    if driver.root() != Path("/") and (devices := driver.root() / "dev").is_dir():
+        subprocess.run(["mount", "--bind", "/dev", devices], check=True)
     # The images have a few megabytes, and so need no overlayfs.
     os.environ["NUMAPLACE_CLUSTER_SNAPSHOTTER"] = "native"
 
