@@ -342,3 +342,33 @@ async def test_assess_report_and_the_zones_count_what_the_label_pins(node):
     assert unpinned == {"off": 3, "preferred": 3, "nri": 0}
     assert (balance["imbalancePercent"], balance["imbalanceAfterPercent"]) == ({"cpu": 85.7}, {"cpu": 28.6})
     assert len(balance["recreate"]) == 1
+
+
+@pytest.mark.parametrize(
+    ("parent", "quota"),
+    [("", DATABASE.cgroup.cpu_quota), ("/kubepods/burstable/x", 0)],
+    ids=["no-pod-cgroups", "no-cfs-quota"],
+)
+async def test_a_labelled_pod_waits_for_its_spec_where_its_cgroups_mislead(node, parent, quota, monkeypatch):
+    """The container has all shares of its pod, as under pod-level resources; or no quota shows its limit."""
+    spec = PodSpec("default", "db", (ContainerSpec("side", {}), ContainerSpec("main", {})), uid="uid-db")
+    async with node.exclusive() as served:
+        specs = served.node.services.pods
+        arrived = specs.arrived
+
+        async def arrives_late(keys, **_):
+            node.publish("db", [BACKUP, DATABASE], "true")
+            await until(lambda: served.knows("db"))
+            await arrived(keys, timeout_seconds=0, server_timeout_seconds=0)
+
+        sandbox = replace(
+            node.sandbox(spec, await node.site.kubelet.admit(spec)),
+            cgroup_parent=parent,
+            cpu_shares=DATABASE.cgroup.cpu_shares,
+            labels={EXCLUSIVE_LABEL: "true"},
+        )
+        node.runtime.pods[sandbox.id] = sandbox
+        await until(lambda: ("default", "db") in served.node.services.state.now.listed.entries)
+        monkeypatch.setattr(specs, "arrived", arrives_late)
+        await node.start(sandbox, "main", replace(DATABASE.cgroup, cpu_quota=quota))
+        assert len(node.exclusive_cpus("db")) == 3
