@@ -54,8 +54,11 @@ def install(fresh: Fresh, node: NodeSite) -> None:
 def assert_the_removal_returns_all_cpus(fresh: Fresh, node: NodeSite, neighbour: str) -> None:
     page = section(fresh, node, "Remove it")
     page.run("helm upgrade")
-    doctor = "kubectl numaplace doctor --all-nodes || true"
-    until(lambda: fresh.shell(doctor).out.endswith(": 1 ok\n"), "doctor", limit_seconds=120)
+
+    def doctor() -> str:
+        return fresh.shell("kubectl numaplace doctor --all-nodes || true").out
+
+    until(lambda: doctor().endswith(": 1 ok\n"), "doctor", limit_seconds=120, detail=doctor)
     page.run()
     Section(fresh, "README.md", "Remove").run()
     assert {pod: fresh.cpus(pod) for pod in (neighbour, *REPLICAS)} == dict.fromkeys(
