@@ -12,7 +12,7 @@ from harness.cpu_weights import DAEMON
 from harness.daemon import COMMAND
 from harness.kubelet import kubelet_minor
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
-from numaplace.doctor.checks.daemon import LEAST_STARVED
+from numaplace.doctor.checks.daemon import LEAST_STARVED, STARVED_SHARE
 
 ROUNDS = int(os.environ.get("NUMAPLACE_E2E_BUSY_ROUNDS", "0"))
 SATURATED_START = os.environ.get("NUMAPLACE_E2E_BUSY_START") == "1"
@@ -34,6 +34,12 @@ def total(daemon, metric):
     return sum(float(line.split()[-1]) for line in daemon.metrics().splitlines() if line.startswith(metric))
 
 
+def has_waited_often(daemon):
+    starved, decisions = (total(daemon, f"numaplace_{name}decisions_total") for name in ("starved_", ""))
+    print(f"{starved:.0f} of {decisions:.0f} decisions were starved")
+    return starved >= max(LEAST_STARVED, decisions * STARVED_SHARE)
+
+
 def doctor_warnings(daemon):
     """Return the advice of each warning and problem, by code."""
     command = [COMMAND, "doctor", "-o", "json", "--config", daemon.config_file]
@@ -52,7 +58,7 @@ def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, r
         idle = node.wave(sizes, saturated=False)
         assert [(one.numa_nodes, one.paired) for one in idle.pods] == [({n}, True) for n in (0, 1, 0, 1)]
         # The kernel decides which calls wait. One wave usually has enough of them.
-        while total(daemon, "numaplace_starved_decisions_total") < LEAST_STARVED or not busy_waves:
+        while not (busy_waves and has_waited_often(daemon)):
             busy = node.wave(sizes, saturated=True)
             busy_waves += 1
             assert daemon.alive, "the watchdog must not kill a starved daemon"

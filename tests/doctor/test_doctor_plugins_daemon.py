@@ -237,10 +237,10 @@ def scraped(**values: float) -> tuple[Sample, ...]:
             "LimitNOFILE",
         ),
         (
-            {"numaplace_starved_decisions_total": 3, "numaplace_decisions_total": 40},
+            {"numaplace_starved_decisions_total": 3, "numaplace_decisions_total": 80},
             Level.WARNING,
             "cpu-starved",
-            "3 of 40",
+            "3 of 80",
             "resources.requests.cpu",
         ),
     ],
@@ -256,7 +256,7 @@ async def test_what_the_daemons_metrics_tell(running, values, level, code, shown
 
 async def test_a_few_starved_decisions_are_not_reported(running: Patient) -> None:
     facts = await running.facts()
-    for starved, decisions in ((2, 2), (4, 100)):
+    for starved, decisions in ((2, 2), (4, 500)):
         samples = scraped(numaplace_starved_decisions_total=starved, numaplace_decisions_total=decisions)
         seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples)
         assert "cpu-starved" not in {one.code for one in examine(replace(facts, daemon=seen))}

@@ -12,12 +12,13 @@ from numaplace.metrics.labels import HandoverState
 
 STALE_SECONDS = 60.0
 FILES_SHARE = 0.8
-LEAST_STARVED, STARVED_SHARE = 3, 0.05
+LEAST_STARVED, STARVED_SHARE = 3, 0.01
 """The thresholds of the warning about decisions that waited too long for a CPU.
 
 A *decision* is the daemon's choice of devices for one container. doctor warns if at least ``LEAST_STARVED``
 decisions waited too long, and they are at least ``STARVED_SHARE`` of all decisions. A short pause of the
-machine can delay a few decisions, and should cause no warning.
+machine can delay a few decisions, and should cause no warning. The share is low, because a starved daemon
+mostly waits between its decisions, which is not counted.
 """
 
 
