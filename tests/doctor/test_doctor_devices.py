@@ -25,6 +25,13 @@ async def test_firmware_that_does_not_say_the_numa_node(running: Patient) -> Non
     assert "firmware" in found.advice
 
 
+@pytest.mark.parametrize(("reported", "warned"), [(-1, False), (7, True)])
+async def test_the_only_numa_node_need_not_be_reported(patient, reported, warned):
+    patient.host.set_numa(GPU, reported)
+    facts = replace(await patient.facts(), topology=NumaTopology((0,), {0: frozenset(range(16))}))
+    assert bool(Report(examine(facts)).with_code("numa", "devices-without-numa-node")) == warned
+
+
 async def test_a_numa_node_that_does_not_exist(running: Patient) -> None:
     running.host.set_numa(GPU, 7)
     report = await running.examine()

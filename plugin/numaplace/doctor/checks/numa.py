@@ -82,6 +82,8 @@ def _without_node(facts: Facts, resource: ResourceName, devices: tuple[Device, .
                 f"name one of {known} in the file",
             )
         elif text == "-1":
+            if len(facts.topology.nodes) == 1:
+                continue  # Such machines usually report none, and there is only one answer.
             detail = "numa_node in sysfs is -1: the firmware reports no NUMA node"
             advice = (
                 "update the firmware (ACPI _PXM of the PCI root); where the slot is known, root may "
