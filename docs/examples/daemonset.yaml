@@ -55,7 +55,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: numaplace
-          image: registry.example.com/numaplace:0.15.0
+          image: registry.example.com/numaplace:0.16.0
           args: [run, --config, /etc/numaplace/config.yaml]
           ports:
             - {name: http, containerPort: 9477}
