@@ -146,3 +146,14 @@ def test_containers_keep_the_gpus_of_the_legacy_hook(site: Site, scratch: Path) 
     runc = ("runc", "--root=/run/containerd/runc/k8s.io", "--systemd-cgroup")
     site.guest.agent.run(*runc, "update", "--cpuset-cpus=0-1", site.node.container_id(old))
     until(lambda: not gpus.usable(old), "the update to take the GPUs", limit_seconds=LIMIT_SECONDS)
+
+    # The remedy: a recreated pod is no longer at risk, and leaves the exclusive CPUs.
+    site.node.delete(old)
+    recreated = gpus.run()
+    wait_for_cpus(site, recreated, site.guest.numa_nodes()[1 - minor] - exclusive)
+    assert 1 - minor in gpus.usable(recreated)
+    until(
+        lambda: site.daemon.metric("numaplace_nri_degraded_containers", reason="gpu-at-risk") == 1,
+        "only the exporter to be at risk",
+        limit_seconds=LIMIT_SECONDS,
+    )
