@@ -36,7 +36,7 @@ make_outside() {
 make_trees() {
     mkdir -p "$host/dev"
     mount -t tmpfs -o mode=755 tmpfs "$host/dev"
-    "$here/../../.venv/bin/python" "$here/lay_out.py" "$host" "$numa_nodes" "$cpus_each"
+    "$(realpath -s "$here/../../.venv/bin/python")" "$here/lay_out.py" "$host" "$numa_nodes" "$cpus_each"
     mount -t devpts -o newinstance,ptmxmode=0666,mode=620 devpts "$host/dev/pts"
     ln -s pts/ptmx "$host/dev/ptmx"
     ln -s /proc/self/fd "$host/dev/fd"

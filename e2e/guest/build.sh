@@ -13,6 +13,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 cache=${NUMAPLACE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/numaplace}/e2e
+python=$(realpath -s ../../.venv/bin/python) # Python warns of a prefix with ".."
 
 packages=$(./packages.sh)
 dpdk=$(./workload.sh dpdk "$packages")
@@ -31,5 +32,5 @@ fi
 printf 'packages=%s\nimage=%s\nagent=%s\nhelm=%s\n' "$packages" "$image" "$agent" "$(built helm)"
 printf 'dpdk=%s\nvalkey=%s\n' "$dpdk" "$valkey"
 containerd=$(built containerd)
-../../.venv/bin/python images.py "$packages" "$cache" "$image" init.sh agent="$agent" kubelet="$(built kubelet)" \
+"$python" images.py "$packages" "$cache" "$image" init.sh agent="$agent" kubelet="$(built kubelet)" \
     containerd="$containerd/containerd" containerd-shim-runc-v2="$containerd/containerd-shim-runc-v2" ctr="$containerd/ctr"
