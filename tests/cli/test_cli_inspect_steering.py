@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -16,7 +17,7 @@ import pytest
 from cli_runner import Runner
 from numaplace.api.client import DaemonClient
 from numaplace.cli.console import Console
-from numaplace.cli.node.inspection import daemon_client
+from numaplace.cli.node import inspection
 from numaplace.config.schema import Config, HttpConfig
 from numaplace.util.errors import PeerError
 
@@ -48,9 +49,12 @@ PAGE = {
 
 
 @contextmanager
-def daemon_with(page: Any) -> Iterator[str]:
+def daemon_with(page: Any, *, stalls_at: str = "") -> Iterator[str]:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
+            if self.path == stalls_at:
+                self.rfile.read()  # Until the client gives up.
+                return
             body = json.dumps(page).encode()
             self.send_response(200 if self.path == "/steering" else 404)
             self.send_header("Content-Length", str(len(body)))
@@ -161,6 +165,7 @@ def test_why_nothing_is_withheld(
 
 
 def test_the_daemon_on_this_machine_is_asked_unless_another_socket_is_named() -> None:
+    daemon_client = partial(inspection.daemon_client, console=Console())
     config = Config(http=HttpConfig(address=":9000"))
     assert daemon_client(None, config, elsewhere=False).url == "http://127.0.0.1:9000"
     assert daemon_client(None, config, elsewhere=True) is None
@@ -183,6 +188,16 @@ def test_a_named_daemon_that_says_nothing(run: Runner, sysfs: Path, replies: Pat
         result = run("inspect", "--socket", f"fake:{replies}", "--sysfs", str(sysfs), "--daemon", url)
     assert result.code == 2
     assert f"--daemon {url}" in result.err
+
+
+@pytest.mark.parametrize("path", ["/nri", "/state"])
+def test_what_a_slow_daemon_did_not_say_is_named(run, sysfs, replies, monkeypatch, path):
+    """Pinned containers look unpinned without these pages. The other missing pages get no warning."""
+    monkeypatch.setattr(inspection, "TIMEOUT_SECONDS", 2.0)
+    with daemon_with(PAGE, stalls_at=path) as url:
+        result = run("inspect", "--socket", f"fake:{replies}", "--sysfs", str(sysfs), "--daemon", url)
+    (warning,) = result.err.splitlines()
+    assert (result.code, f"{url}{path} did not respond within 2 s" in warning) == (0, True)
 
 
 def test_a_page_that_comes_byte_by_byte_has_an_end() -> None:

@@ -1,6 +1,7 @@
 """The HTTP client for a daemon's endpoints. It sends no credentials and uses no proxy."""
 
 import re
+from collections.abc import Callable
 from urllib.parse import quote, urlsplit
 
 from numaplace.api.codec import Endpoint, decode
@@ -11,17 +12,23 @@ MAX_BYTES = 8 << 20
 TIMEOUT_SECONDS = 3.0
 _HOST = re.compile(r"[\w.:%\[\]-]+", re.ASCII)
 
+type _Warn = Callable[[str], None]
+
 
 class DaemonClient:
     """Reads the endpoints of one daemon.
 
-    ``timeout_seconds`` limits each request as a whole. The constructor raises ``InputError`` for an invalid
-    URL.
+    ``timeout_seconds`` limits each request as a whole. ``warn`` gets a message if ``read`` gives up on a slow
+    daemon, which its caller cannot tell from an absent one. The constructor raises ``InputError`` for an
+    invalid URL.
     """
 
-    def __init__(self, url: str, *, timeout_seconds: float = TIMEOUT_SECONDS) -> None:
+    def __init__(
+        self, url: str, *, timeout_seconds: float = TIMEOUT_SECONDS, warn: _Warn | None = None
+    ) -> None:
         self.url = url.rstrip("/")
         self._timeout_seconds = timeout_seconds
+        self._warn = warn
         try:
             parts = urlsplit(self.url)
             _ = parts.port  # raises ValueError
@@ -33,11 +40,14 @@ class DaemonClient:
         self._base = f"{parts.scheme}://{parts.netloc}{quote(parts.path, safe='/:%')}"
 
     @classmethod
-    def local(cls, listen: tuple[str, int], *, timeout_seconds: float = TIMEOUT_SECONDS) -> DaemonClient:
+    def local(
+        cls, listen: tuple[str, int], *, timeout_seconds: float = TIMEOUT_SECONDS, warn: _Warn | None = None
+    ) -> DaemonClient:
         """Return the client for the daemon on this machine that listens on (host, port)."""
         host, port = listen
         host = "127.0.0.1" if host in ("", "0.0.0.0", "::") else host
-        return cls(f"http://{f'[{host}]' if ':' in host else host}:{port}", timeout_seconds=timeout_seconds)
+        url = f"http://{f'[{host}]' if ':' in host else host}:{port}"
+        return cls(url, timeout_seconds=timeout_seconds, warn=warn)
 
     async def request(self, path: str) -> tuple[int, bytes]:
         """Return the status and the body. Raises ``PeerError`` if no complete response arrives."""
@@ -54,5 +64,10 @@ class DaemonClient:
         """Return the response, or ``None`` if the endpoint is unavailable or the response is invalid."""
         try:
             return decode(await self.get(endpoint.PATH), endpoint)
-        except PeerError:
+        except PeerError as error:
+            if self._warn and isinstance(error.__cause__, TimeoutError):
+                self._warn(
+                    f"numaplace: {self.url}{endpoint.PATH} did not respond within {self._timeout_seconds:g} "
+                    "s, so the output lacks what only the daemon knows. Repeat the command."
+                )
             return None

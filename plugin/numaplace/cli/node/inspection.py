@@ -116,7 +116,7 @@ def _refresh(arguments: Namespace, console: Console, *, before: str) -> str:
 
 async def _render(arguments: Namespace, console: Console) -> str:
     config = load_config(console.config_file(arguments.config), env=console.env, flags={}).config
-    view, client, steering = await read_node(arguments, config)
+    view, client, steering = await read_node(arguments, config, console)
     details, claims = DaemonDetails(), NO_CLAIMS
     if client is not None:
         details = DaemonDetails(
@@ -135,7 +135,7 @@ async def _render(arguments: Namespace, console: Console) -> str:
 
 
 async def read_node(
-    arguments: Namespace, config: Config
+    arguments: Namespace, config: Config, console: Console
 ) -> tuple[NodeView, DaemonClient | None, Steering | None]:
     """Read the node's allocations from the kubelet, because the daemon's ``/state`` lacks the device ids.
 
@@ -152,7 +152,7 @@ async def read_node(
     sysfs = arguments.sysfs or config.host.sysfs
     if not (sysfs / "devices/system").is_dir():
         raise InputError(f"--sysfs {sysfs}: not a mounted sysfs: devices/system is missing")
-    client = daemon_client(arguments.daemon, config, elsewhere=arguments.socket is not None)
+    client = daemon_client(arguments.daemon, config, console, elsewhere=arguments.socket is not None)
     steering = await client.read(Steering) if client else None
     if steering is None:
         if client is not None and arguments.daemon is not None:
@@ -169,16 +169,19 @@ async def read_node(
     return view, client, steering
 
 
-def daemon_client(option: str | None, config: Config, *, elsewhere: bool) -> DaemonClient | None:
+def daemon_client(
+    option: str | None, config: Config, console: Console, *, elsewhere: bool
+) -> DaemonClient | None:
     """Return the client for ``--daemon``.
 
     Without that option, the client calls the daemon on this machine. But if ``elsewhere`` is set, the command
     may be reading another node, so the result is ``None``.
     """
-    if option is not None:
-        return None if option == "none" else DaemonClient(option)
-    listen = config.http.listen
-    return None if elsewhere or listen is None else DaemonClient.local(listen)
+    if option not in (None, "none"):
+        return DaemonClient(option, timeout_seconds=TIMEOUT_SECONDS, warn=console.warn)
+    if option or elsewhere or config.http.listen is None:
+        return None
+    return DaemonClient.local(config.http.listen, timeout_seconds=TIMEOUT_SECONDS, warn=console.warn)
 
 
 def _socket_address(text: str) -> str:

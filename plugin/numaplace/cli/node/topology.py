@@ -52,7 +52,7 @@ def main(argv: Sequence[str], console: Console) -> int:
     """
     arguments = parser().parse_args(argv)
     config = load_config(console.config_file(arguments.config), env=console.env, flags={}).config
-    client = daemon_client(arguments.daemon, config, elsewhere=arguments.sysfs is not None)
+    client = daemon_client(arguments.daemon, config, console, elsewhere=arguments.sysfs is not None)
     response = asyncio.run(client.read(PciTopology)) if client else None
     if response is None and arguments.daemon not in (None, "none"):
         raise InputError(f"--daemon {arguments.daemon}: no numaplace daemon responds at /topology")

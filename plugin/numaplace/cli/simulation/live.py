@@ -2,7 +2,6 @@
 
 import asyncio
 from argparse import Namespace
-from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -47,7 +46,7 @@ def read_live_node(arguments: Namespace, console: Console) -> tuple[LiveNode, Co
     """Return this node and the daemon's configuration. ``arguments`` has the options of ``--from-node``."""
     file = console.config_file(arguments.config)
     config = load_config(file, env=console.env, flags={}).config
-    return asyncio.run(_Reader(config, console.env, arguments).read(known=file is not None)), config
+    return asyncio.run(_Reader(config, console, arguments).read(known=file is not None)), config
 
 
 class _Reader:
@@ -57,9 +56,9 @@ class _Reader:
     the pod specs are then not looked up on this machine or in the API server.
     """
 
-    def __init__(self, config: Config, env: Mapping[str, str], arguments: Namespace) -> None:
+    def __init__(self, config: Config, console: Console, arguments: Namespace) -> None:
         self._config = config
-        self._env = env
+        self._console = console
         self._arguments = arguments
         self._elsewhere = arguments.socket is not None
         self._sysfs = arguments.sysfs or config.host.sysfs
@@ -67,11 +66,11 @@ class _Reader:
 
     async def read(self, *, known: bool) -> LiveNode:
         config, sysfs = self._config, self._sysfs
-        view, _, steering = await read_node(self._arguments, config)
+        view, _, steering = await read_node(self._arguments, config, self._console)
         kubelet, specs = self._kubelet(steering), await self._pods_api()
         if not self._elsewhere:
             kubelet = await self._reported(kubelet)
-            specs = specs or await read_specs(config, self._env)
+            specs = specs or await read_specs(config, self._console.env)
         ids = {name: view.snapshot.devices(name) for name in view.snapshot.device_states}
         sockets = socket_names((config.kubelet.device_plugin_directory, config.relay.directory))
         roots = HostRoots(sysfs=sysfs, procfs=config.host.procfs, topology_file=config.host.topology_file)
@@ -107,7 +106,7 @@ class _Reader:
 
     async def _reported(self, kubelet: KubeletFacts) -> KubeletFacts:
         """Add the Node's facts, and prefer configz to a file that the user has not named."""
-        found = await read_reported(self._config, self._env, with_configz=self._kubelet_file is None)
+        found = await read_reported(self._config, self._console.env, with_configz=self._kubelet_file is None)
         running, host = found.kubelet, found.host
         kubelet = replace(
             kubelet,
