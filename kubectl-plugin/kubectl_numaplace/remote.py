@@ -60,7 +60,7 @@ class Remote:
         def extension() -> float:
             return SLOW_SECONDS + extra_seconds if self._responds(daemon) else 0
 
-        command = self._exec_command(daemon, words, has_input=stdin is not None)
+        command = self._exec_command(daemon, ["numaplace", *words], has_input=stdin is not None)
         limit = Limit(max(LATE_SECONDS, self._least_seconds), extension)
         try:
             result = self._kubectl.run(*command, stdin=stdin, limit=limit, live=live)
@@ -108,7 +108,8 @@ class Remote:
         return result
 
     def _responds(self, daemon: Daemon) -> bool:
-        command = self._exec_command(daemon, ["version"], has_input=False)
+        # Not numaplace itself: in a starved pod, Python's start alone can outlast the limit.
+        command = self._exec_command(daemon, ["true"], has_input=False)
         seconds = DOWN_NODE_PROBE_SECONDS if daemon.node_seems_down else PROBE_SECONDS
         try:
             return self._kubectl.run(*command, limit=Limit(seconds)).code == 0
@@ -117,7 +118,7 @@ class Remote:
 
     def _exec_command(self, daemon: Daemon, words: Sequence[str], *, has_input: bool) -> list[str]:
         target = ["--namespace", daemon.namespace, daemon.name, "--container", self._arguments.container]
-        return ["exec", *target, *(["--stdin"] if has_input else []), "--", "numaplace", *words]
+        return ["exec", *target, *(["--stdin"] if has_input else []), "--", *words]
 
     def _failure(self, daemon: Daemon, cause: str) -> CommandError:
         if _LOGIN_FAILED in cause:

@@ -58,7 +58,7 @@ class FakeCluster:
         """kubectl's message by request, such as "list pods", "list all pods", "continue pods" or "exec"."""
         self.unreachable, self.hanging = set(), set()
         self.slow = set()
-        """On these nodes, only ``numaplace version`` ends in time."""
+        """On these nodes, no command of numaplace ends in time."""
         self.respond = lambda call: Result(0, "fine\n")
         self.after_deletion = lambda pod: None
         self.deletion_remark = ""
@@ -116,8 +116,10 @@ class FakeCluster:
             case ("exec", "--namespace", namespace, name, *_):
                 pod = self.named("pods", name)
                 assert (pod["metadata"]["namespace"], "--stdin" in words) == (namespace, stdin is not None)
-                call = Exec(pod["spec"]["nodeName"], name, list(words[words.index("--") + 2 :]), stdin)
-                return self._error("exec") or self._exec(call, limit)
+                program, *arguments = words[words.index("--") + 1 :]
+                assert program in ("numaplace", "true")
+                call = Exec(pod["spec"]["nodeName"], name, arguments, stdin)
+                return self._error("exec") or self._exec(program, call, limit)
             case ("logs", *options):
                 self.logs.append(options)
                 return self._error("log") or Result(0, "{}\n")
@@ -160,8 +162,8 @@ class FakeCluster:
         metadata = {"continue": str(end)} if end < len(items) else {}
         return Result(0, json.dumps({"metadata": metadata, "items": items[start:end]}))
 
-    def _exec(self, call, limit):
-        if call.node in self.hanging or (call.node in self.slow and call.words != ["version"]):
+    def _exec(self, program, call, limit):
+        if call.node in self.hanging or (call.node in self.slow and program == "numaplace"):
             further_seconds = limit.extension() if limit.extension else 0
             self.waited_seconds += limit.seconds + further_seconds
             raise TimeoutError
