@@ -206,7 +206,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def handle(self) -> None:
         # A client may close its connection at any time, also without ending TLS.
-        with suppress(ConnectionError, ssl.SSLEOFError):
+        with suppress(ConnectionError, ssl.SSLError):
             super().handle()
 
     def do_GET(self) -> None:
