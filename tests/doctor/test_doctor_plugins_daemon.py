@@ -14,6 +14,7 @@ from daemon.daemon_site import http_anywhere
 from demo.emulator.smallplugin import SmallPlugin, device
 from doctor_site import GPU_ONLY, VF_ONLY, Patient, Report
 from numaplace.adapters.kubelet.sockets import socket_name
+from numaplace.api.client import DaemonClient
 from numaplace.api.codec import decode
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.core.model.names import ResourceName
@@ -187,6 +188,32 @@ async def test_something_else_at_the_address(running: Patient) -> None:
             after = await running.examine(http=http)
     report.problem("daemon", "address-in-use", "418")
     report.assert_remedied("daemon address-in-use", "another port", after=after)
+
+
+@pytest.mark.parametrize("path", ["/readyz", "/metrics", "/relay"])
+async def test_a_slow_endpoint_is_not_taken_for_a_missing_one(running, path):
+    http, resources = http_anywhere(), [{"name": NVIDIA, "relay": {}}]
+
+    async def forward(reader, writer):
+        with contextlib.closing(writer):
+            asked = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
+            if asked == path:
+                await reader.read()
+                return
+            status, body = await DaemonClient(f"http://{http['address']}", timeout_seconds=30).request(asked)
+            writer.write(b"HTTP/1.0 %d -\r\n\r\n%b" % (status, body))
+
+    async with (
+        running.site.serving(wait=False, http=http, resources=resources),
+        await asyncio.start_server(forward, "127.0.0.1", 0) as server,
+    ):
+        slow = {"address": f"127.0.0.1:{server.sockets[0].getsockname()[1]}"}
+        report = await running.examine(reach={"timeout_seconds": 2}, http=slow, resources=resources)
+        after = await running.examine(http=http, resources=resources)
+    report.warning("daemon", "endpoints-slow", path)
+    wrong = {"not-running", "address-in-use", "daemon-config-differs"}
+    assert not wrong & {one.code for one in report.findings}
+    assert not after.with_code("daemon", "endpoints-slow")
 
 
 async def test_no_http_at_the_address(running: Patient) -> None:

@@ -19,8 +19,8 @@ class DaemonClient:
     """Reads the endpoints of one daemon.
 
     ``timeout_seconds`` limits each request as a whole. ``warn`` gets a message if ``read`` gives up on a slow
-    daemon, which its caller cannot tell from an absent one. The constructor raises ``InputError`` for an
-    invalid URL.
+    daemon, which its caller cannot tell from an absent one. ``timed_out`` has the paths whose latest request
+    took too long. The constructor raises ``InputError`` for an invalid URL.
     """
 
     def __init__(
@@ -29,6 +29,7 @@ class DaemonClient:
         self.url = url.rstrip("/")
         self._timeout_seconds = timeout_seconds
         self._warn = warn
+        self.timed_out: set[str] = set()
         try:
             parts = urlsplit(self.url)
             _ = parts.port  # raises ValueError
@@ -51,7 +52,14 @@ class DaemonClient:
 
     async def request(self, path: str) -> tuple[int, bytes]:
         """Return the status and the body. Raises ``PeerError`` if no complete response arrives."""
-        return await fetch(self._base + path, limit_bytes=MAX_BYTES, timeout_seconds=self._timeout_seconds)
+        self.timed_out.discard(path)
+        url = self._base + path
+        try:
+            return await fetch(url, limit_bytes=MAX_BYTES, timeout_seconds=self._timeout_seconds)
+        except PeerError as error:
+            if isinstance(error.__cause__, TimeoutError):
+                self.timed_out.add(path)
+            raise
 
     async def get(self, path: str) -> bytes:
         """Return the body. For a status other than 200, raises ``PeerError`` with the status as its code."""
@@ -64,8 +72,8 @@ class DaemonClient:
         """Return the response, or ``None`` if the endpoint is unavailable or the response is invalid."""
         try:
             return decode(await self.get(endpoint.PATH), endpoint)
-        except PeerError as error:
-            if self._warn and isinstance(error.__cause__, TimeoutError):
+        except PeerError:
+            if self._warn and endpoint.PATH in self.timed_out:
                 self._warn(
                     f"numaplace: {self.url}{endpoint.PATH} did not respond within {self._timeout_seconds:g} "
                     "s, so the output lacks what only the daemon knows. Repeat the command."

@@ -113,8 +113,8 @@ doctor:
     cluster: [topology-not-published]
     configuration: [no-resources]
     daemon:
-      [handover-unlocked, handover-waiting, inotify-unavailable, not-ready, not-registered, not-running,
-       open-files-near-limit, pod-resources-rate-limited, state-stale, state-unknown]
+      [endpoints-slow, handover-unlocked, handover-waiting, inotify-unavailable, not-ready, not-registered,
+       not-running, open-files-near-limit, pod-resources-rate-limited, state-stale, state-unknown]
     devices: [devices-not-allocatable, devices-unhealthy]
     installation: [gate-failing, gate-unreachable, not-handed-back]
     kubelet-config:

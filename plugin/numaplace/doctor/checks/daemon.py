@@ -31,7 +31,17 @@ def daemon(facts: Facts) -> Iterator[Finding]:
             "http.address is off",
             "set http.address, for example 127.0.0.1:9477, or read the daemon's log",
         )
-    elif not seen.status:
+        return
+    if seen.timed_out:
+        yield Finding.warning(
+            "endpoints-slow",
+            "the daemon responds too slowly, so this report lacks some of what only the daemon knows",
+            f"{seen.url}: no response in time for {', '.join(sorted(seen.timed_out))}",
+            "run doctor again. If this lasts, see docs/troubleshooting.md#the-daemon-is-starved",
+        )
+        if not seen.samples:
+            return
+    if not seen.status:
         yield _unreachable(facts, seen)
     elif not seen.values("numaplace_build_info"):
         yield Finding.problem(
