@@ -14,7 +14,7 @@ from harness.waiters import until
 from numaplace.gate.waiting import MAX_WAITING_PODS
 
 NODES, PENDING = 4, 500
-PROBES = int(setting("PROBES", "60"))
+PROBES, ROUNDS = int(setting("PROBES", "60")), 3
 BACKOFF_SECONDS = 15
 """After this time, the scheduler's pauses between a pod's attempts have reached their full length."""
 
@@ -35,16 +35,16 @@ def _add(pool: GpuPool, count: int, *, gpus: int) -> list[str]:
     return pods
 
 
-def _median_ms(pool: GpuPool, beside: str) -> float:
+def _times_ms(pool: GpuPool, beside: str, probes: int) -> list[float]:
     time.sleep(BACKOFF_SECONDS)
     before, times, chance = pool.cluster.metric("denials_total"), [], random.Random(1)
-    for _ in range(PROBES):
+    for _ in range(probes):
         # The scheduler retries at whole seconds, so a fixed pause would always meet or miss that.
         time.sleep(chance.random())
         times.append(_binding_ms(pool))
     denials = (pool.cluster.metric("denials_total") - before)["split"]
     print(f"\nbeside {beside}: {denials} denials, ms {sorted(map(round, times))}")
-    return median(times)
+    return times
 
 
 def _peak_mib(pid: int) -> float:
@@ -60,15 +60,20 @@ def test_another_pod_beside_waiting_pods(gated: GatedCluster) -> None:
     """
     with gpu_pool(gated, NODES) as pool:
         pool.leave_free([(1, 1)] * NODES)
-        unschedulable = _add(pool, PENDING, gpus=3)
-        alone = _median_ms(pool, "unschedulable pods")
-        pool.nodes.delete(unschedulable[:MAX_WAITING_PODS])
-        held = _add(pool, MAX_WAITING_PODS, gpus=2)
-        most = _median_ms(pool, f"{MAX_WAITING_PODS} waiting pods")
-        assert pool.nodes.bound.keys().isdisjoint(held)
-        pool.nodes.delete(unschedulable[MAX_WAITING_PODS:])
-        _add(pool, PENDING - MAX_WAITING_PODS, gpus=2)
-        every = _median_ms(pool, f"{PENDING} pods that want to wait")
-    print(f"figure waiting_all: {every:.1f} ms (alone {alone:.1f})")
-    print(f"figure waiting_most: {most:.1f} ms (alone {alone:.1f})")
+        unschedulable = _add(pool, PENDING - MAX_WAITING_PODS, gpus=3)
+        alone, most = [], []
+        # They alternate, so that both meet the same changes of the machine's speed.
+        for _ in range(ROUNDS):
+            others = _add(pool, MAX_WAITING_PODS, gpus=3)
+            alone += _times_ms(pool, "unschedulable pods", PROBES // ROUNDS)
+            pool.nodes.delete(others)
+            held = _add(pool, MAX_WAITING_PODS, gpus=2)
+            most += _times_ms(pool, f"{MAX_WAITING_PODS} waiting pods", PROBES // ROUNDS)
+            assert pool.nodes.bound.keys().isdisjoint(held)
+            pool.nodes.delete(held)
+        pool.nodes.delete(unschedulable)
+        _add(pool, PENDING, gpus=2)
+        every = _times_ms(pool, f"{PENDING} pods that want to wait", PROBES)
+    for name, times in (("all", every), ("most", most)):
+        print(f"figure waiting_{name}: {median(times):.1f} ms (alone {median(alone):.1f})")
     print(f"figure waiting_memory: {max(_peak_mib(one.pid) for one in gated.replicas):.1f} MiB (alone 0)")
