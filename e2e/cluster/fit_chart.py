@@ -5,7 +5,6 @@ import json
 import re
 import subprocess
 from collections.abc import Iterator, Mapping
-from pathlib import Path
 
 import yaml
 from cli.cli_runner import Runner
@@ -21,9 +20,9 @@ SCHEMA_NOT_LOADED = 503
 """A mutating policy rejects requests with this status while the API server loads the schema of pods."""
 
 
-def rendered(goal: str, *arguments: str, chart: Path = CHART) -> list[Json]:
+def rendered(goal: str, *arguments: str) -> list[Json]:
     values = {"image": {"repository": "none"}, "goal": goal}
-    command = [str(built("helm")), "template", "numaplace", str(chart), "--namespace", NAMESPACE]
+    command = [str(built("helm")), "template", "numaplace", str(CHART), "--namespace", NAMESPACE]
     command += ["--kube-version", "1.37.0", "--values", "-", *arguments]
     done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
