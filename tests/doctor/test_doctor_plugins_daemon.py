@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import socket
 import threading
 from collections.abc import Iterator
 from dataclasses import replace
@@ -214,6 +215,17 @@ async def test_a_slow_endpoint_is_not_taken_for_a_missing_one(running, path):
     wrong = {"not-running", "address-in-use", "daemon-config-differs"}
     assert not wrong & {one.code for one in report.findings}
     assert not after.with_code("daemon", "endpoints-slow")
+
+
+async def test_a_silent_program_at_the_address(running):
+    """doctor cannot tell it from a slow daemon."""
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        taken = {"address": f"127.0.0.1:{silent.getsockname()[1]}"}
+        report = await running.examine(reach={"timeout_seconds": 2}, http=taken)
+        http = http_anywhere()
+        async with running.site.serving(http=http):
+            after = await running.examine(http=http)
+    report.assert_remedied("daemon endpoints-slow", "another port", after=after)
 
 
 async def test_no_http_at_the_address(running: Patient) -> None:

@@ -55,6 +55,8 @@ doctor's tests:
     [kubelet-config restart-stops-pods]
   tests/doctor/test_doctor_plugins_daemon.py::test_something_else_at_the_address:
     [daemon address-in-use]
+  tests/doctor/test_doctor_plugins_daemon.py::test_a_silent_program_at_the_address:
+    [daemon endpoints-slow]
   tests/doctor/test_doctor_plugins_daemon.py::test_devices_that_are_not_numaplaces:
     [other-plugins unknown-devices]
   tests/daemon/features/pinning/test_daemon_held_devices.py::test_the_advised_permission_locates_the_devices:
@@ -113,8 +115,8 @@ doctor:
     cluster: [topology-not-published]
     configuration: [no-resources]
     daemon:
-      [endpoints-slow, handover-unlocked, handover-waiting, inotify-unavailable, not-ready, not-registered,
-       not-running, open-files-near-limit, pod-resources-rate-limited, state-stale, state-unknown]
+      [handover-unlocked, handover-waiting, inotify-unavailable, not-ready, not-registered, not-running,
+       open-files-near-limit, pod-resources-rate-limited, state-stale, state-unknown]
     devices: [devices-not-allocatable, devices-unhealthy]
     installation: [gate-failing, gate-unreachable, not-handed-back]
     kubelet-config:

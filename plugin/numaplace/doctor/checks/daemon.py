@@ -35,9 +35,11 @@ def daemon(facts: Facts) -> Iterator[Finding]:
     if seen.timed_out:
         yield Finding.warning(
             "endpoints-slow",
-            "the daemon responds too slowly, so this report lacks some of what only the daemon knows",
+            "http.address responds too slowly, so this report lacks some of what only the daemon knows",
             f"{seen.url}: no response in time for {', '.join(sorted(seen.timed_out))}",
-            "run doctor again. If this lasts, see docs/troubleshooting.md#the-daemon-is-starved",
+            "run doctor again. If this lasts, either the daemon lacks CPU time "
+            "(docs/troubleshooting.md#the-daemon-is-starved), or another program has its port: then give "
+            "numaplace another port (http.address)",
         )
         if not seen.samples:
             return
