@@ -1,9 +1,11 @@
-"""The values of the dashboard's first row in promtool, for the clusters of ``test_cli_figures``."""
+"""The dashboard's first row and the queries of docs/gains.md in promtool, for ``gpu_clusters``."""
 
 import json
 
 import pytest
+from chart_tools import ROOT
 from dashboards import CHOSEN, queries
+from docs.doc_commands import blocks
 from gpu_clusters import CLUSTERS, GPU, Node
 from live_series import scraped
 from numaplace.core.model.names import MARKER
@@ -24,10 +26,20 @@ def daemon_of(node):
 def series(daemons):
     """The first node has two daemons, as in an upgrade."""
     for pod, (node, metrics) in enumerate([(0, daemons[0]), *enumerate(daemons)]):
-        for (name, labels), value in scraped(metrics)[0].items():
-            pairs = (*labels, ("job", "numaplace"), ("node", f"node-{node}"), ("pod", pod))
-            selector = ",".join(f'{key}="{text}"' for key, text in pairs)
-            yield {"series": f"{name}{{{selector}}}", "values": str(value)}
+        yield from samples(metrics, node, pod)
+
+
+def samples(metrics, node, pod, values="{}"):
+    """``values`` is in promtool's notation, with a field for the daemon's value."""
+    for (name, labels), value in scraped(metrics)[0].items():
+        pairs = (*labels, ("job", "numaplace"), ("node", f"node-{node}"), ("pod", pod))
+        selector = ",".join(f'{key}="{text}"' for key, text in pairs)
+        yield {"series": f"{name}{{{selector}}}", "values": values.format(value)}
+
+
+def assert_passes(directory, group):
+    (directory / "test.json").write_text(json.dumps({"tests": [group]}))
+    assert "SUCCESS" in promtool("test", "rules", str(directory / "test.json"))
 
 
 @pytest.fixture
@@ -43,8 +55,7 @@ def assert_shown(tmp_path):
             for name, value in expected.items()
         ]
         group = {"interval": "1m", "input_series": list(series(daemons)), "promql_expr_test": tests}
-        (tmp_path / "test.json").write_text(json.dumps({"tests": [group]}))
-        assert "SUCCESS" in promtool("test", "rules", str(tmp_path / "test.json"))
+        assert_passes(tmp_path, group)
 
     return check
 
@@ -114,3 +125,29 @@ def test_a_node_has_one_mode_and_needs_attention_unless_it_is_attached(assert_sh
     }
     expected["Nodes that need attention / Plugins not attached"] = 1 if mode == "not attached" else None
     assert_shown([metrics], expected)
+
+
+@pytest.mark.parametrize(
+    ("weeks", "splits", "near"),
+    [
+        pytest.param([["before"], ["after"]], (0.5, 0), (0.25, 1), id="a goal"),
+        pytest.param([["before", "idle"], ["after", "before"]], (0.4, 0.25), (0.25, 0.625), id="ended jobs"),
+        pytest.param([["flat"], ["flat"]], (0.5, 0.5), (0, 0), id="a flat bus"),
+    ],
+)
+def test_the_manuals_queries_compare_two_weeks(tmp_path, weeks, splits, near):
+    """A week's clusters have equal parts of its hours. Each has new daemons, as after an upgrade."""
+    inputs, hour = [], 0
+    for week in weeks:
+        for cluster in week:
+            hours = 7 * 24 // len(week)
+            for node, daemon in enumerate(map(daemon_of, CLUSTERS[cluster])):
+                inputs += samples(daemon, node, hour, "_ " * hour + f"{{}}x{hours - 1}")
+            hour += hours
+    shown = [text for language, text in blocks(ROOT / "docs/gains.md") if language == "promql"]
+    tests = [
+        {"expr": query, "eval_time": end, "exp_samples": [{"labels": "{}", "value": value}]}
+        for query, values in zip(shown, (splits, near), strict=True)
+        for end, value in zip(("6d23h30m", "13d23h30m"), values, strict=True)
+    ]
+    assert_passes(tmp_path, {"interval": "1h", "input_series": inputs, "promql_expr_test": tests})

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 FENCE = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
-LANGUAGES = frozenset({"sh", "console", "text", "yaml", "json", "python"})
+LANGUAGES = frozenset({"sh", "console", "text", "yaml", "json", "python", "promql"})
 
 _BEGINS = re.compile(r"\s*(make|git|kubectl|helm|numaplace|docker)\s")
 _ANNOUNCED = re.compile(r"You\s+should\s+see")
