@@ -11,7 +11,7 @@ from pathlib import Path
 from hack.generated import write_or_check
 
 ROOT = Path(__file__).parents[1]
-_IMAGE = r"registry\.example\.com/numaplace:"
+_IMAGE = "/numaplace:"
 _PREFIXES = {
     "plugin/numaplace/__init__.py": r'^__version__ = "',
     "charts/numaplace/Chart.yaml": r"^(?:version|appVersion): ",

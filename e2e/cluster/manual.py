@@ -47,6 +47,11 @@ class Commands:
             if (through in self._last) if through else not self._left:
                 return output
 
+    def skip(self, through: str) -> None:
+        """Omit the next commands through the one that contains this text."""
+        while through not in self._left.popleft()[0]:
+            pass
+
     def next_output(self) -> str:
         """Run the next command, and return its output, whatever the section shows."""
         self._last, _ = self._left.popleft()
@@ -67,6 +72,13 @@ class Section(Commands):
     ) -> None:
         own = {"worker-1": fresh.site.node.name, "/usr/local/": ""}
         super().__init__(fresh.shell, document, heading, own | dict(replaced or {}))
+
+
+def prepare_node(shell: Bash, node: str) -> None:
+    """Follow the README up to its ``helm install``, for a test that writes its own ``values.yaml``."""
+    readme = Commands(shell, "README.md", "Install", {"worker-1": node, "/usr/local/": ""})
+    readme.skip(">values.yaml")
+    readme.run("install -m")
 
 
 def write_values(fresh: Fresh, values: object) -> None:

@@ -32,14 +32,14 @@ class Bash:
             (tools / name).symlink_to(binary)
         kept = {name: value for name, value in env.items() if not name.startswith("NUMAPLACE_")}
         path = [str(tools), str(REPOSITORY / "kubectl-plugin"), os.environ["PATH"]]
-        self._env = {**kept, "PATH": os.pathsep.join(path)}
+        self.env = {**kept, "PATH": os.pathsep.join(path)}
 
     def __call__(self, line: str, *, fails: int = 0) -> Said:
         """Run a command line, and assert that its exit code is ``fails``."""
         done = subprocess.run(
             ["bash", "-o", "pipefail", "-c", line],
             cwd=self.folder,
-            env=self._env,
+            env=self.env,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

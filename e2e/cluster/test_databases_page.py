@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 from cluster.builds import built
 from cluster.fresh import Fresh, fresh_cluster
-from cluster.manual import Section, add_values
+from cluster.manual import Section, add_values, prepare_node
 from cluster.page_node import REPLICAS, Replicas, machine, page_node
 from cluster.testsite import NodeSite
 from harness.waiters import until
@@ -45,6 +45,7 @@ def section(fresh: Fresh, node: NodeSite, heading: str) -> Section:
 
 
 def install(fresh: Fresh, node: NodeSite) -> None:
+    prepare_node(fresh.shell, node.name)
     page = section(fresh, node, "Install numaplace")
     fresh.shell("cp docs/examples/values.yaml .")
     add_values(fresh, *page.yaml)

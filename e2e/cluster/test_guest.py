@@ -13,6 +13,7 @@ import yaml
 from cluster.guest_cluster import FOR_EMULATION, NUMA_NODE, VFS, WORKER, GuestCluster, guest_cluster, wait
 from cluster.guest_workloads import PODS, Workloads, idle_pod, limits_of
 from cluster.kep_rule import LEAST, LOWEST_ID, MOST
+from cluster.manual import prepare_node
 from cluster.multus_setup import ATTACHMENTS, network_status
 from cluster.shell import REPOSITORY
 from cluster.testsite import NAMESPACE, merged
@@ -68,6 +69,7 @@ def wait_until_steering(cluster: GuestCluster) -> None:
 def test_the_page_sets_up_a_node_in_use(cluster: GuestCluster, workloads: Workloads) -> None:
     workloads.deploy("deployments", idle_pod("earlier", memory="64Mi"), replicas=1)
     workloads.wait_for(earlier=1)
+    prepare_node(cluster.shell, WORKER.name)
     write_values(cluster, STORIES[1].goal)
     cluster.page("Install numaplace").run()
     cluster.page("Check the sizes of your pods").run()

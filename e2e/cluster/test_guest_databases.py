@@ -12,9 +12,10 @@ from collections.abc import Iterator
 import pytest
 import yaml
 from cluster.api import Json
-from cluster.guest_cluster import FOR_EMULATION, GuestCluster, guest_cluster, wait
+from cluster.guest_cluster import FOR_EMULATION, WORKER, GuestCluster, guest_cluster, wait
 from cluster.guest_workloads import PODS, cgroup_of, idle_pod
 from cluster.kubelet import STATE
+from cluster.manual import prepare_node
 from cluster.shell import REPOSITORY
 from cluster.testsite import merged
 from numaplace.adapters.host.host import parse_cpulist
@@ -124,6 +125,7 @@ def test_the_page_and_a_reboot(cluster: GuestCluster) -> None:
     cluster.plane.api.create("/apis/apps/v1/namespaces/default/statefulsets", stateful_set())
     databases.wait_until_running()
 
+    prepare_node(cluster.shell, WORKER.name)
     install = cluster.page("Install numaplace", PAGE)
     example = yaml.safe_load((REPOSITORY / "docs/examples/values.yaml").read_text())
     values = merged(merged(example, *install.yaml), FOR_EMULATION)

@@ -15,7 +15,7 @@ from cluster.api import Json
 from cluster.builds import built
 from cluster.fresh import GPU_OPERATOR, SRIOV_OPERATOR, Fresh, fresh_cluster
 from cluster.kep_rule import LEAST, LOWEST_ID, MOST, Machine
-from cluster.manual import Section, wait_until_attached, write_values
+from cluster.manual import prepare_node, wait_until_attached, write_values
 from cluster.shell import REPOSITORY
 from cluster.testsite import NodeSite, merged
 from docs.stories_page import NRI_VALUES, STORIES, Story
@@ -143,7 +143,7 @@ def cluster() -> Iterator[Fresh]:
     with fresh_cluster(built("scratch"), topology=TOPOLOGY) as fresh:
         for operator in OPERATORS:
             fresh.deploy(operator)
-        Section(fresh, "docs/databases.md", "Install numaplace").run("install -m")
+        prepare_node(fresh.shell, fresh.site.node.name)
         yield fresh
 
 

@@ -13,6 +13,7 @@ from cluster.builds import built
 from cluster.drop_in import printed_commands, start_with_drop_in
 from cluster.fresh import Fresh, fresh_cluster
 from cluster.kubelet import STATE
+from cluster.manual import prepare_node
 from cluster.page_node import REPLICAS, Replicas, machine, page_node
 from cluster.testsite import NodeSite
 from docs.doc_commands import excerpts, shows
@@ -44,12 +45,12 @@ class Reader:
         self.state = fresh.large[self.node.name].space.outside(STATE)
         self._own = {
             "worker-1": self.node.name,
-            "/usr/local/": "",
             str(STATE): str(self.state),
             BOOT_RULE_FILE: str(self.boot_rule),
         }
 
     def install(self) -> None:
+        prepare_node(self.fresh.shell, self.node.name)
         text = section("Install numaplace")
         (goal,) = re.findall(r"`(goal: \w+)`", text)
         example = (PAGE.parent / "examples/values.yaml").read_text()
