@@ -3,14 +3,18 @@
 import asyncio
 import base64
 import json
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
 from typing import Any
 
 import pytest
 from doubles.apiserver import FakeApiServer
 from numaplace.adapters.apiserver.client import ApiClient
-from numaplace.adapters.apiserver.peers import KNOWN_SECONDS, Peers
+from numaplace.adapters.apiserver.peers import FOLLOW_SECONDS, KNOWN_SECONDS, Peers
 from numaplace.adapters.apiserver.tokens import AUDIENCE, REFUSED_SECONDS, account_of
+from numaplace.adapters.apiserver.unchanged import WATCH_SECONDS
 from numaplace.util.errors import PeerError
+from waiting import until
 
 PODS = "/api/v1/namespaces/infra/pods"
 
@@ -190,3 +194,115 @@ async def test_a_client_with_an_invalid_token_causes_one_review_in_five_seconds(
         assert not await peers.account_has("gate", "10.0.0.6", "expired")
         clock.now += 1
     assert len(api.requests) == 2
+
+
+@dataclass
+class Followed:
+    """A daemon to which the gate at 10.0.0.6 has just announced a pod."""
+
+    api: FakeApiServer
+    clock: Clock
+    peers: Peers
+
+    def lists(self) -> int:
+        return sum("watch" not in query for _, _, query in self.api.requests)
+
+    async def allows(self, address: str = "10.0.0.6") -> bool:
+        return await self.peers.account_has("gate", address)
+
+    async def watching(self) -> None:
+        await until(lambda: self.peers._watched.at_seconds == self.clock.now, "a new watch")
+
+    async def given_up(self) -> None:
+        await until(lambda: not self.peers._announced.is_set(), "the end of the watches")
+
+    async def wait(self, watches: int) -> None:
+        for _ in range(watches):
+            self.clock.now += WATCH_SECONDS
+            self.api.bookmark()
+            self.api.hang_up()
+            await self.watching()
+
+
+def gate_pod(name: str = "gate", **status: Any) -> dict[str, Any]:
+    metadata = {"namespace": "infra", "name": name}
+    return {"metadata": metadata, **pod(spec={"serviceAccountName": "gate"}, **status)}
+
+
+@pytest.fixture
+async def followed(api, client, monkeypatch) -> AsyncIterator[Followed]:
+    monkeypatch.setattr("numaplace.adapters.apiserver.peers.ADMISSION_SECONDS", 0)
+    api.put(gate_pod())
+    clock = Clock()
+    made = Followed(api, clock, Peers(client, Account(), clock))
+    async with asyncio.TaskGroup() as tasks:
+        following = tasks.create_task(made.peers.follow())
+        assert await made.allows()
+        made.peers.announced()
+        await made.watching()
+        yield made
+        following.cancel()
+
+
+async def test_after_a_quiet_minute_the_gate_waits_for_no_request(followed):
+    await followed.wait(3)
+    before = len(followed.api.requests)
+    assert await followed.allows()
+    assert (len(followed.api.requests), followed.lists()) == (before, 1)
+    assert not await followed.allows("10.0.0.7")
+    versions = [int(query["resourceVersion"]) for _, _, query in followed.api.requests if "watch" in query]
+    assert versions == [2, 3, 4, 5], "from the list, and then from each bookmark"
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda api: api.delete("infra", "gate"),
+        lambda api: api.put(gate_pod(phase="Failed")),
+        lambda api: api.put(gate_pod(podIP="10.0.0.7")),
+    ],
+)
+async def test_a_watched_gate_is_refused_as_soon_as_it_has_lost_its_address(followed, change):
+    await followed.wait(2)
+    change(followed.api)
+    await followed.given_up()
+    assert not await followed.allows()
+
+
+async def test_a_silent_watch_counts_no_longer_than_a_list(followed):
+    await followed.wait(2)
+    followed.api.pods.clear()
+    followed.clock.now += KNOWN_SECONDS
+    assert not await followed.allows()
+
+
+@pytest.mark.parametrize("fault", ["refused", "forgotten", "early"])
+async def test_a_watch_that_fails_is_repeated_only_after_the_next_pod(followed, fault):
+    await followed.wait(2)
+    api, before = followed.api, len(followed.api.requests)
+    followed.clock.now += 0 if fault == "early" else WATCH_SECONDS
+    api.refuse |= {"watch": 503} if fault == "refused" else {}
+    api.forget_history() if fault == "forgotten" else api.hang_up()
+    await followed.given_up()
+    assert len(api.requests) <= before + 1
+    api.refuse.clear()
+    assert await followed.allows()
+    assert followed.lists() == 2
+    followed.peers.announced()
+    await followed.watching()
+
+
+async def test_a_new_gate_is_recognized_beside_a_watched_one(followed):
+    await followed.wait(2)
+    followed.api.put(gate_pod("new", podIP="10.0.0.7"))
+    assert await followed.allows("10.0.0.7")
+    assert await followed.allows()
+
+
+async def test_a_node_without_new_pods_stops_watching(followed):
+    await followed.wait(int(FOLLOW_SECONDS / WATCH_SECONDS) - 1)
+    followed.clock.now += WATCH_SECONDS
+    followed.api.hang_up()
+    await followed.given_up()
+    assert await followed.allows()
+    assert followed.lists() == 2
