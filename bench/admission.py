@@ -43,8 +43,8 @@ RECOMMENDED_ROWS = {
     # The medians of nine pods vary too much for a limit.
     "admission_quiet": (f"{_ADMISSION} after a quiet minute: p50", None),
     "running_quiet": (f"{_RUNNING} after a quiet minute: p50", None),
-    "cpu_daemon": ("the daemons' CPU time for a pod", None),
-    "cpu_gate": ("the gate's CPU time for a pod", None),
+    "cpu_daemon": ("the daemons' CPU time for a pod, less idle time", None),
+    "cpu_gate": ("the gate's CPU time for a pod, less idle time", None),
 }
 
 

@@ -28,6 +28,7 @@ NODES, GPUS_EACH = int(setting("PAIRS", "3")), 8
 FILLS, QUIET_MINUTES = int(setting("ADMISSIONS", "2")), int(setting("QUIET_MINUTES", "3"))
 PAUSE_SECONDS = 0.1, 0.3
 """After a start, the kubelet and the daemon still have work. That would compete with the next pod."""
+SETTLE_SECONDS, IDLE_SECONDS = 2, 20
 TWINS_NAMESPACE = "kube-system"
 """The chart's webhook is not called for this namespace."""
 POOL = "example.com/pool"
@@ -116,15 +117,25 @@ def test_timing(cluster: GatedCluster) -> None:
     chance, count = Random(setting("SEED", "1")), 0
     processes = {"daemon": [one.daemon.process for one in ours.workers], "gate": cluster.replicas}
     cpu_ms, bindings = dict.fromkeys(processes, 0.0), cluster.metric("bindings_total")
+
+    def used() -> tuple[float, dict[str, float]]:
+        return time.monotonic(), {name: sum(one.cpu_ms for one in some) for name, some in processes.items()}
+
     for _ in range(FILLS):
-        before = {name: sum(one.cpu_ms for one in some) for name, some in processes.items()}
+        began, before = used()
         for _ in range(NODES * GPUS_EACH):
             count += 1
             for side in chance.sample(sides, 2):
                 time.sleep(chance.uniform(*PAUSE_SECONDS))
                 side.start(cluster, "pack", {POOL: side.pool})
-        for name, some in processes.items():
-            cpu_ms[name] += (sum(one.cpu_ms for one in some) - before[name]) / (FILLS * NODES * GPUS_EACH)
+        # Seconds pass between a daemon's pods. It would use some CPU time in them without any pod.
+        time.sleep(SETTLE_SECONDS)
+        filled, after = used()
+        time.sleep(IDLE_SECONDS)
+        rested, at_rest = used()
+        for name in processes:
+            idle_ms = (at_rest[name] - after[name]) * (filled - began) / (rested - filled)
+            cpu_ms[name] += (after[name] - before[name] - idle_ms) / (FILLS * NODES * GPUS_EACH)
         cluster.api.delete(twins.pods, grace_seconds=0)
         cluster.clear()
     for minute in range(QUIET_MINUTES):
