@@ -56,6 +56,8 @@ async def facts_with(patient, lines, **config):
         (GATE, ["webhook np", "probe denied: numaplace gate: ok"], "", ""),
         (GATE, ["webhook np", "probe numaplace gate: problem: no Secret"], "problem gate-failing", "Secret"),
         (GATE, ["webhook np", "probe Error from server (NotFound)"], "problem gate-unreachable", "node n1"),
+        (GATE, ["webhook np", "probe timed out: Error (NotFound)"], "problem gate-timeout", "load"),
+        (GATE, ["webhook np", "probe Error from server (Timeout)"], "unknown gate-not-probed", "again"),
         (GATE, ["webhook np", "probe Error from server (Forbidden)"], "unknown gate-not-probed", "Forbidden"),
         (
             GATE,

@@ -108,7 +108,7 @@ async def test_split_pods_are_named(running: Patient) -> None:
         *(SplitPod("db", "pg", name, (0, 1, 3), 2) for name in ("main", "backup")),
     )
     report = await examined(running, NriStatus("exclusive", connected=True, split=split))
-    radio, main, _ = report.warning("nri", "pods-split", "than they need: 2").detail.split("; ")
+    radio, main, _ = report.warning("nri", "pods-split", "than they need: 2").detail.splitlines()
     assert radio == "default/radio is on NUMA 0,1, and would fit on 1"
     assert main == "db/pg, container main is on NUMA 0,1,3, and would fit on 2"
 

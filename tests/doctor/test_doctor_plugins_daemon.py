@@ -17,10 +17,11 @@ from doctor_site import GPU_ONLY, VF_ONLY, Patient, Report
 from numaplace.adapters.kubelet.sockets import socket_name
 from numaplace.api.client import DaemonClient
 from numaplace.api.codec import decode
+from numaplace.api.incidents import Incident, Incidents
 from numaplace.api.node_resource_topology import PublisherStatus
 from numaplace.core.model.names import ResourceName
 from numaplace.demo.emulator import Faults
-from numaplace.doctor.checks.cluster import CALLS, CONNECTED
+from numaplace.doctor.checks.cluster import CONNECTED
 from numaplace.doctor.checks.table import examine
 from numaplace.doctor.facts import DaemonFact, LimitsFact, Sample
 from numaplace.doctor.findings import Level
@@ -155,7 +156,9 @@ async def test_a_daemon_that_fell_back(running: Patient) -> None:
     http = http_anywhere()
     running.kubelet.faults = Faults(errors={"List": "UNAVAILABLE"})
     async with running.site.serving(http=http):
-        await running.site.admit("holder", {ResourceName(VF): 1})
+        for number in range(3):
+            assert not (await running.examine(http=http)).with_code("daemon", "fallbacks-used")
+            await running.site.admit(f"holder-{number}", {ResourceName(VF): 1})
         running.kubelet.faults = Faults()
         report = await running.examine(http=http)
     found = report.warning("daemon", "fallbacks-used", VF)
@@ -279,7 +282,7 @@ def scraped(**values: float) -> tuple[Sample, ...]:
             {"numaplace_starved_decisions_total": 3, "numaplace_decisions_total": 80},
             Level.WARNING,
             "cpu-starved",
-            "3 of 80",
+            "3 recent",
             "resources.requests.cpu",
         ),
     ],
@@ -293,12 +296,41 @@ async def test_what_the_daemons_metrics_tell(running, values, level, code, shown
     assert advice in found.advice
 
 
-async def test_a_few_starved_decisions_are_not_reported(running: Patient) -> None:
+async def test_counters_are_read_only_if_the_daemon_has_no_endpoint_for_incidents(running):
     facts = await running.facts()
-    for starved, decisions in ((2, 2), (4, 500)):
-        samples = scraped(numaplace_starved_decisions_total=starved, numaplace_decisions_total=decisions)
-        seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples)
-        assert "cpu-starved" not in {one.code for one in examine(replace(facts, daemon=seen))}
+    samples = scraped(numaplace_starved_decisions_total=3, numaplace_podresources_calls_total=3)
+
+    def codes(**more):
+        seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples, **more)
+        return {one.code for one in Report(examine(replace(facts, daemon=seen))).worse_than_ok()}
+
+    assert codes() == {"cpu-starved", "pod-resources-rate-limited"}
+    assert codes(incidents=Incidents()) == set()
+    assert codes(timed_out=frozenset({Incidents.PATH})) == {"endpoints-slow"}
+
+
+@pytest.mark.parametrize(
+    ("kind", "reason", "least", "code"),
+    [
+        ("fallback", "stale", 3, "fallbacks-used"),
+        ("fallback", "snapshot", 3, "fallbacks-used"),
+        ("fallback", "deadline", 3, "fallbacks-used"),
+        ("fallback", "invalid-request", 1, "fallbacks-used"),
+        ("bug", "error", 1, "fallbacks-used"),
+        ("starved", "", 3, "cpu-starved"),
+        ("rate-limited", "RESOURCE_EXHAUSTED", 3, "pod-resources-rate-limited"),
+        ("omission", "container-unknown", 3, "variables-omitted"),
+        ("omission", "deadline", 3, "variables-omitted"),
+        ("omission", "device-unknown", 1, "variables-omitted"),
+        ("not-relayed", "not-relayed", 1, "variables-omitted"),
+    ],
+)
+async def test_a_fault_that_a_slow_moment_can_cause_must_repeat(running, kind, reason, least, code):
+    facts = await running.facts(variables=True)
+    for count, expected in ((least - 1, []), (least, [code])):
+        incidents = Incidents((Incident(kind, reason, VF, count),) if count else ())
+        seen = DaemonFact("http://127.0.0.1:1", 200, "ready", scraped(), incidents=incidents)
+        assert [one.code for one in Report(examine(replace(facts, daemon=seen))).worse_than_ok()] == expected
 
 
 async def test_a_daemon_that_waits_or_has_no_locks(running: Patient) -> None:
@@ -312,6 +344,9 @@ async def test_a_daemon_that_waits_or_has_no_locks(running: Patient) -> None:
         seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples)
         found = [one for one in examine(replace(facts, daemon=seen)) if one.check == "daemon" and one.advice]
         assert [finding.code for finding in found] == expected
+
+
+CALLS = "numaplace_cluster_watch_calls_total"
 
 
 def watched(connected: float | None, **codes: float) -> tuple[Sample, ...]:

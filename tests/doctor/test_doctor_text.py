@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from numaplace.cli.health.doctor_output import WIDTH, as_document, as_text
 from numaplace.doctor.checks.table import CHECKS
-from numaplace.doctor.findings import Finding, Level
+from numaplace.doctor.findings import Finding, Level, itemized
 
 DOCUMENT = Path(__file__).resolve().parents[2] / "docs/internals/commands.md"
 FINDINGS = (
@@ -48,12 +48,22 @@ def test_a_healthy_node_takes_a_few_lines() -> None:
     assert text.endswith(f"(details: --verbose)\n\n{len(healthy)} ok: no problem found")
 
 
-def test_an_ok_is_shown_only_with_advice_and_a_check_with_a_warning_has_not_passed() -> None:
-    advised = Finding(Level.OK, "kubelet-options", "the kubelet can do it", "", "set it", check="steering")
-    text = as_text((*FINDINGS, advised, Finding(Level.OK, "fine", "runs", check="daemon")))
+def test_an_ok_is_not_shown_and_a_check_with_a_warning_has_not_passed() -> None:
+    text = as_text((*FINDINGS, Finding(Level.OK, "fine", "runs", check="daemon")))
     assert "two nodes" not in text
-    assert "do: set it" in text
     assert "\npassed: daemon (details: --verbose)\n" in text
+
+
+def test_several_containers_are_a_list() -> None:
+    detail = itemized([f"a/db, container long {'word ' * 16}end", "a/web; it runs", "a/c", "a/d"], most=2)
+    lines = as_text([Finding(Level.WARNING, "some-code", "odd: 4", detail, check="nri")]).splitlines()
+    assert [line.removeprefix(" " * 11) for line in lines[2:7]] == [
+        "seen:",
+        f"  - a/db, container long {'word ' * 14}word",
+        "    word end",
+        "  - a/web; it runs",
+        "  - and 2 more",
+    ]
 
 
 def test_colour_changes_nothing_but_colour() -> None:

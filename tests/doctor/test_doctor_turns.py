@@ -61,7 +61,8 @@ async def test_the_daemon_s_counts_are_judged(patient):
 
     assert said(requests=9, forbidden=1, unannounced=2, overdue=2) == {}
     assert said(forbidden=4) == {}, "two gate pods probe twice before the API server shows them as running"
-    assert "turns-forbidden" in said(forbidden=5)
+    assert "turns-forbidden" in said(forbidden=5, forbidden_clients={"10.0.0.1": 3, "10.0.0.2": 2})
+    assert said(forbidden=5) == {}, "the callers have fallen silent"
     assert said(requests=1, forbidden=5) == {}
     assert said(requests=9, forbidden=8, forbidden_clients={"10.0.0.1": 4, "10.0.0.2": 4}) == {}
     one_replica = said(requests=9, forbidden=6, forbidden_clients={"10.0.0.1": 1, "10.0.0.2": 5})

@@ -17,6 +17,7 @@ from numaplace.core.model.pci import Level
 from numaplace.core.placement.reasons import PlacementOutcome, VendorChoice
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.metrics.family import PREFIX, Families
+from numaplace.metrics.incidents import IncidentKind, IncidentLog
 from numaplace.metrics.labels import (
     API_CODES,
     CODES,
@@ -37,14 +38,20 @@ from numaplace.metrics.live import SnapshotCollector
 from numaplace.metrics.nri import NriMetrics
 from numaplace.metrics.steering import SteeringMetrics
 
+_BUGS = (FallbackReason.ERROR, FallbackReason.INVALID_ANSWER)
+_PROMPT_SECONDS = 0.1
+"""A decision that took less time was not starved."""
+
 
 class Metrics:
     """The daemon's metrics. Methods are called on the event loop; ``render`` may be called in any thread.
 
-    ``clock`` is the monotonic clock of the snapshots, in seconds.
+    ``clock`` is the monotonic clock of the snapshots, in seconds. ``incidents`` remembers which of the
+    counted faults are current.
     """
 
     def __init__(self, *, version: str, clock: Callable[[], float]) -> None:
+        self.incidents = IncidentLog(clock)
         self._families = families = Families()
         self._registry = families.registry
         self._live = SnapshotCollector(clock)
@@ -82,7 +89,7 @@ class Metrics:
             "numa_allocation_strategy",
         )
         self.steering = SteeringMetrics(families, score_selections=self._score_selections)
-        self.nri = NriMetrics(families, score_selections=self._score_selections)
+        self.nri = NriMetrics(families, score_selections=self._score_selections, incidents=self.incidents)
         self._vendor_choices = families.counter(
             "vendor_choices",
             "Decisions for which the preference of a vendor plugin was requested, by result.",
@@ -225,8 +232,12 @@ class Metrics:
 
         If the daemon decided without the current allocation state, ``degraded`` says why.
         """
-        if degraded is not None:
-            self._fallbacks.at(resource, degraded).inc()
+        if degraded is None:
+            self.incidents.succeeded(IncidentKind.FALLBACK)
+        else:
+            self._count_fallback(resource, degraded)
+        if duration_seconds < _PROMPT_SECONDS:
+            self.incidents.succeeded(IncidentKind.STARVED)
         self._decisions.at(resource, strategy, outcome).inc()
         self._durations.at(resource).observe(duration_seconds)
         if score_decided:
@@ -234,12 +245,18 @@ class Metrics:
 
     def starved(self, resource: ResourceName) -> None:
         self._starved.at(resource).inc()
+        self.incidents.failed(IncidentKind.STARVED, resource=resource)
 
     def aligned(self, resource: ResourceName, alignment: Alignment) -> None:
         self._alignments.at(resource, alignment).inc()
 
     def variables_omitted(self, reason: Omission) -> None:
         self._variables_omitted.at(reason).inc()
+        kind = IncidentKind.NOT_RELAYED if reason is Omission.NOT_RELAYED else IncidentKind.OMISSION
+        self.incidents.failed(kind, reason)
+
+    def variables_set(self) -> None:
+        self.incidents.succeeded(IncidentKind.OMISSION)
 
     def set_paired(self, counts: Mapping[Level, int]) -> None:
         """Set the number of containers by the distance between their GPUs and NICs on the PCI bus.
@@ -295,8 +312,13 @@ class Metrics:
         self, resource: ResourceName, *, strategy: Strategy, reason: FallbackReason, duration_seconds: float
     ) -> None:
         self._decisions.at(resource, strategy, FALLBACK_OUTCOME).inc()
-        self._fallbacks.at(resource, reason).inc()
+        self._count_fallback(resource, reason)
         self._durations.at(resource).observe(duration_seconds)
+
+    def _count_fallback(self, resource: ResourceName, reason: FallbackReason) -> None:
+        self._fallbacks.at(resource, reason).inc()
+        kind = IncidentKind.BUG if reason in _BUGS else IncidentKind.FALLBACK
+        self.incidents.failed(kind, reason, resource)
 
     def set_snapshot(
         self,
@@ -347,6 +369,10 @@ class Metrics:
         Unknown methods and codes count as ``OTHER``. This method can be passed as a ``CallObserver``.
         """
         self._podresources.at(method if method in METHODS else OTHER, code if code in CODES else OTHER).inc()
+        if code == "RESOURCE_EXHAUSTED":
+            self.incidents.failed(IncidentKind.RATE_LIMITED, code)
+        elif code == "OK":
+            self.incidents.succeeded(IncidentKind.RATE_LIMITED)
 
     def restart_counter(self, task: str) -> Callable[[], None]:
         """Start the task's series, and return the function that counts a restart."""
@@ -354,10 +380,18 @@ class Metrics:
 
     def reloaded(self, result: ReloadResult) -> None:
         self._reloads.at(result).inc()
+        if result is ReloadResult.ACCEPTED:
+            # Most remedies are settings, so the faults of the previous configuration prove nothing.
+            self.incidents.clear()
 
     def cluster_watch_call(self, call: str, code: str) -> None:
         """Count a ``list`` or ``watch`` at the API server; unknown codes count as ``OTHER``."""
-        self._cluster_calls.at(call, code if code in API_CODES else OTHER).inc()
+        code = code if code in API_CODES else OTHER
+        self._cluster_calls.at(call, code).inc()
+        if code == "OK":
+            self.incidents.succeeded(IncidentKind.WATCH)
+        else:
+            self.incidents.failed(IncidentKind.WATCH, code)
 
     def set_dropped(self, kind: str, objects: int) -> None:
         self._dropped.at(kind).set(objects)

@@ -12,9 +12,10 @@ from prometheus_client.registry import Collector
 
 from numaplace.core.model.names import Strategy
 from numaplace.metrics.family import PREFIX, Families, Family
+from numaplace.metrics.incidents import IncidentKind, IncidentLog
 
-PINNED = "pinned"
-"""The ``result`` of a pinned container.
+PINNED, OTHERS = "pinned", "others"
+"""The ``result`` of a pinned container, and of one whose CPUs another component has set.
 
 The label's other values say why a container was not pinned (``core.pinning.follow.LeftAlone``).
 """
@@ -38,7 +39,10 @@ class NriMetrics:
     The counter ``score_selections`` is shared with GetPreferredAllocation and steering.
     """
 
-    def __init__(self, families: Families, *, score_selections: Family[Counter]) -> None:
+    def __init__(
+        self, families: Families, *, score_selections: Family[Counter], incidents: IncidentLog
+    ) -> None:
+        self._incidents = incidents
         self._score_selections = score_selections
         self._live = _LiveCollector()
         families.registry.register(self._live)
@@ -87,6 +91,10 @@ class NriMetrics:
 
     def container(self, result: str) -> None:
         self._containers.at(result).inc()
+        if result == PINNED:
+            self._incidents.succeeded(IncidentKind.CPUSET)
+        elif result == OTHERS:
+            self._incidents.failed(IncidentKind.CPUSET, result)
 
 
 class _LiveCollector(Collector):

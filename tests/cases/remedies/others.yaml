@@ -118,7 +118,7 @@ doctor:
       [handover-unlocked, handover-waiting, inotify-unavailable, not-ready, not-registered, not-running,
        open-files-near-limit, pod-resources-rate-limited, state-stale, state-unknown]
     devices: [devices-not-allocatable, devices-unhealthy]
-    installation: [gate-failing, gate-unreachable, not-handed-back]
+    installation: [gate-failing, gate-timeout, gate-unreachable, not-handed-back]
     kubelet-config:
       [file-changed, file-invalid, kubelet-not-tested, running-policy-differs, state-file-conflict,
        strategy-support-unknown]

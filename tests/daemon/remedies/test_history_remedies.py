@@ -11,6 +11,7 @@ from described_node import assert_remedied, described_node
 from nri_site import Node
 from numaplace.demo.emulator import Faults
 from numaplace.doctor.checks.relay import REPEATED_BYPASSES
+from numaplace.metrics.incidents import REPEATED
 from personas import NVIDIA
 from waiting import until
 
@@ -33,14 +34,15 @@ UNEVEN = {
 
 
 async def test_a_longer_deadline_outlasts_a_slow_kubelet(root):
-    async def after_a_slow_admission(deadline):
+    async def after_slow_admissions(deadline):
         async with described_node(root, OWN_GPUS, {"config": {"deadline": deadline}}) as node:
             node.kubelet.faults = Faults(delays_seconds={"List": 1.0})
-            await node.site.admit("slow", {GPU: 1})
+            for number in range(REPEATED):
+                await node.site.admit(f"slow-{number}", {GPU: 1})
             node.kubelet.faults = Faults()
             return await node.warnings()
 
-    before, after = await after_a_slow_admission("100ms"), await after_a_slow_admission("10s")
+    before, after = await after_slow_admissions("100ms"), await after_slow_admissions("10s")
     assert_remedied("daemon fallbacks-used", "raise deadline", before=before, after=after)
 
 

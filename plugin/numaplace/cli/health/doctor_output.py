@@ -43,10 +43,10 @@ def as_document(findings: Sequence[Finding]) -> dict[str, Any]:
 def as_text(findings: Sequence[Finding], *, colour: bool = False, verbose: bool = False) -> str:
     """Return the findings, grouped by check, and a last line with the number of findings of each level.
 
-    Unless ``verbose`` is set, an ``ok`` finding without advice is left out. If that leaves a check with no
-    findings, the check is only named in the line "passed".
+    Unless ``verbose`` is set, ``ok`` findings are left out. If that leaves a check with no findings, the
+    check is only named in the line "passed".
     """
-    shown = [one for one in findings if verbose or one.level is not Level.OK or one.advice]
+    shown = [one for one in findings if verbose or one.level is not Level.OK]
     parts = [
         "\n".join(
             (paint(check, BOLD, colour=colour), *(line for one in of for line in _lines(one, colour=colour)))
@@ -82,11 +82,18 @@ def _lines(finding: Finding, *, colour: bool) -> Iterator[str]:
     yield f"  {mark}{' ' * (_MARGIN - len(finding.level))}{first}"
     parts = [*more]
     if finding.level is not Level.OK and finding.detail:
-        parts += _wrapped(f"seen: {finding.detail}")
+        parts += _evidence(finding.detail)
     if finding.advice:
         parts += _wrapped(f"do: {finding.advice}")
     for part in parts:
         yield f"{' ' * (_MARGIN + 2)}{part}"
+
+
+def _evidence(detail: str) -> list[str]:
+    if "\n" not in detail:
+        return _wrapped(f"seen: {detail}")
+    items = (filled(f"- {item}", width=WIDTH - _MARGIN - 4, indent="  ") for item in detail.split("\n"))
+    return ["seen:", *(f"  {line}" for item in items for line in item.split("\n"))]
 
 
 def _wrapped(text: str) -> list[str]:

@@ -3,6 +3,7 @@
 Placement works without the API server, so no finding here has the level ``problem``.
 """
 
+from collections import Counter
 from collections.abc import Iterator
 
 from numaplace.api.node_resource_topology import PublisherStatus
@@ -10,9 +11,10 @@ from numaplace.config.schema import ClusterMode
 from numaplace.doctor.checks.fit_labels import fit_labels
 from numaplace.doctor.facts import DaemonFact, Facts
 from numaplace.doctor.findings import Finding
+from numaplace.doctor.incidents import current
+from numaplace.metrics.incidents import IncidentKind
 
 CONNECTED = "numaplace_cluster_watch_connected"
-CALLS = "numaplace_cluster_watch_calls_total"
 DROPPED = "numaplace_cluster_dropped_objects"
 _WITHOUT_WATCH = "numaplace may not know all requests of a pod, and can split the pod"
 _ADVICE = {
@@ -104,12 +106,14 @@ def _used(seen: DaemonFact, *, wanted: bool, certificate_problem: str) -> Findin
             "node's time and for that address, and its CA must be in the ConfigMap kube-root-ca.crt "
             "(kube-controller-manager's --root-ca-file), or in the daemon's kubeconfig",
         )
-    codes = {one.labels.get("code", ""): one.value for one in seen.values(CALLS) if one.value}
-    shown = ", ".join(f"{code}: {count:.0f}" for code, count in codes.items())
+    codes = Counter[str]()
+    for one in current(seen, IncidentKind.WATCH):
+        codes[one.reason] += one.count
+    shown = ", ".join(f"{code}: {count}" for code, count in codes.items())
     known = [advice for code, advice in _ADVICE.items() if code in codes]
     return Finding.warning(
         "watch-disconnected",
         f"the daemon does not watch this node's pods now; {_WITHOUT_WATCH}",
-        f"{CONNECTED} is 0; calls since its start by code: {shown or 'none'}",
+        f"{CONNECTED} is 0; recent failed calls by code: {shown or 'none'}",
         "; ".join((*known, _SEE_LOG)),
     )

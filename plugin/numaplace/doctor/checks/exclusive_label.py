@@ -6,9 +6,7 @@ from numaplace.api.nri import HintedPod
 from numaplace.core.model.exclusive_label import EXCLUSIVE_LABEL, REQUIREMENT
 from numaplace.core.model.prices import DELETION_PRICE
 from numaplace.core.pinning.label_hints import LabelHint
-from numaplace.doctor.findings import Finding
-
-MOST_NAMED = 5
+from numaplace.doctor.findings import Finding, itemized
 
 
 def label_hints(pods: Sequence[HintedPod]) -> Iterator[Finding]:
@@ -19,7 +17,7 @@ def label_hints(pods: Sequence[HintedPod]) -> Iterator[Finding]:
         yield Finding.warning(
             "databases-unpinned",
             f"stateful pods with whole CPUs are not pinned: {len(found)}",
-            "; ".join(found[:MOST_NAMED]),
+            itemized(found),
             f'add the label {EXCLUSIVE_LABEL}: "false" to leave them so, or "true" to pin them. In a pod '
             f"template, either one replaces the pods. {DELETION_PRICE}",
         )
@@ -27,13 +25,13 @@ def label_hints(pods: Sequence[HintedPod]) -> Iterator[Finding]:
         yield Finding.warning(
             "label-without-effect",
             f"pods with the label {EXCLUSIVE_LABEL} get no exclusive CPUs: {len(found)}",
-            "; ".join(found[:MOST_NAMED]),
+            itemized(found),
             f"remove the label, or give a container {REQUIREMENT}",
         )
     if found := named(LabelHint.CHANGED):
         yield Finding.warning(
             "label-changed",
             f"the label {EXCLUSIVE_LABEL} has changed on running pods, which keep their CPUs: {len(found)}",
-            "; ".join(found[:MOST_NAMED]),
+            itemized(found),
             f"undo the change, or make it in the pod template and recreate the pods. {DELETION_PRICE}",
         )

@@ -10,11 +10,6 @@ from numaplace.core.scheduling.keys import MAX_DOMAIN_LENGTH, MAX_RESOURCES
 from numaplace.doctor.findings import Finding
 
 _STALE = "the Node's fit labels are stale or missing, so the scheduler may misjudge this node"
-_READERS = (
-    "the labels change with the node's pods. If the node pins CPUs or memory, and its labels are copied to "
-    "metrics, add a labeldrop of '.*_numaplace_io_.*'. For MetalLB and the descheduler, see "
-    "docs/production.md"
-)
 
 
 def fit_labels(status: FitLabelsStatus | None) -> Iterator[Finding]:
@@ -28,7 +23,7 @@ def fit_labels(status: FitLabelsStatus | None) -> Iterator[Finding]:
         advice = status.advice or "see the daemon's log; it retries at least every 90 seconds"
         yield Finding.warning("fit-labels-stale", _STALE, status.problem, advice)
     else:
-        yield Finding.ok("fit-labels-current", "the Node's fit labels are up to date", advice=_READERS)
+        yield Finding.ok("fit-labels-current", "the Node's fit labels are up to date")
     if status is not None and status.unlabelled:
         yield Finding.warning(
             "fit-labels-incomplete",

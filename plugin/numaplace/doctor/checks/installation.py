@@ -24,6 +24,8 @@ from numaplace.doctor.vendors import EXAMPLE_POLICY
 
 _CLEANUP = "kubectl numaplace cleanup"
 _PRUNE = "kubectl apply does not delete the objects of earlier values: see docs/upgrade.md, With GitOps"
+_TIMED_OUT = "timed out: "
+"""The kubectl plugin's prefix for a response that has come late, and not from the gate."""
 _NEEDED_FOR = {
     Listing.PODS: (
         "pods of all namespaces",
@@ -122,7 +124,8 @@ def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
 
     The binding names a pod that does not exist. The gate denies the binding, and reports its own health in
     the message (``gate.decide.PROBE_POD``). If the API server cannot call the gate, the API server goes on
-    with the binding, and reports that the pod is not found.
+    with the binding, and reports that the pod is not found. It does so after a timeout too, which only the
+    duration shows.
     """
     if not objects.webhooks:
         if objects.waits:
@@ -166,6 +169,15 @@ def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
             state.removeprefix("problem: "),
             "see the gate's log, and docs/troubleshooting.md, NumaplaceGateFailingOpen",
         )
+    elif objects.probe.startswith(_TIMED_OUT):
+        yield Finding.problem(
+            "gate-timeout",
+            "the binding gate did not respond in time, so pods are delayed, and bound without it",
+            "repeated dry-run bindings took seconds, and passed without the gate's response",
+            "check the load of the gate's nodes and of the control plane, and run doctor again. If they are "
+            "not busy, packets to the gate are dropped: let the control plane connect to gate.port (10250), "
+            "and see docs/troubleshooting.md#numaplacegatefailingopen",
+        )
     elif "NotFound" in objects.probe:
         yield Finding.problem(
             "gate-unreachable",
@@ -182,7 +194,9 @@ def _gate(objects: ClusterObjects, *, expected: bool) -> Iterator[Finding]:
             "gate-not-probed",
             "the binding gate was not checked",
             objects.probe,
-            "run doctor as a user who may create pods/binding in namespace default",
+            "run doctor as a user who may create pods/binding in namespace default"
+            if "Forbidden" in objects.probe
+            else "remove that error, and run doctor again",
         )
 
 

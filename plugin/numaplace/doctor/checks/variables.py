@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping
 
 from numaplace.doctor.facts import DaemonFact
 from numaplace.doctor.findings import Finding
+from numaplace.doctor.incidents import current, is_repeated
+from numaplace.metrics.incidents import IncidentKind
 from numaplace.metrics.labels import Omission
 
 _ADVICE: Mapping[str, str] = {
@@ -17,15 +19,19 @@ _ADVICE: Mapping[str, str] = {
     "beside their devices (docs/nri.md#limits)",
     Omission.DEADLINE: "give the daemon more CPU, or raise deadline",
 }
+_TRANSIENT = (Omission.CONTAINER, Omission.DEADLINE)
+"""One slow response of the kubelet can cause these."""
 
 
 def variables(daemon: DaemonFact) -> Iterator[Finding]:
-    for sample in daemon.values("numaplace_variables_omitted_total"):
-        reason = sample.labels.get("reason", "")
+    found = current(daemon, IncidentKind.OMISSION, IncidentKind.NOT_RELAYED)
+    if not is_repeated(one for one in found if one.reason in _TRANSIENT):
+        found = [one for one in found if one.reason not in _TRANSIENT]
+    for one in found:
         yield Finding.warning(
             "variables-omitted",
             "some containers may lack NUMAPLACE_GPU_* variables",
-            f"{reason}: {sample.value:.0f} since the daemon started",
+            f"{one.reason}: {one.count} recently",
             "if no pod reads these variables, set variables: false. Otherwise, "
-            + _ADVICE.get(reason, "see the daemon's log"),
+            + _ADVICE.get(one.reason, "see the daemon's log"),
         )

@@ -217,10 +217,11 @@ async def test_without_a_spec_the_nics_are_absent_and_doctor_says_so(site):
     site.pods_api = False
     async with site.serving(variables=True, http=http_anywhere()):
         admission = await site.admit("p", {GPU: 2, VF: 2})
+        await site.admit("next", {GPU: 2, VF: 2})
         findings = json.loads(await command(site, "doctor", "-o", "json"))["findings"]
     assert given(admission) == right(site, admission, nics=())
     [finding] = (one for one in findings if one["code"] == "variables-omitted")
-    assert "container-unknown: 2 " in str(finding)
+    assert "container-unknown: 4 " in str(finding)
 
 
 @pytest.mark.parametrize("reason", ["error", "deadline"])
