@@ -8,11 +8,14 @@ import yaml
 from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.helm import CHART
+from doubles.kubectl import FakeCluster
 from harness.waiters import until
-from kubectl_plugin.api_objects import GPU_LABEL
+from kubectl_plugin.api_objects import GPU_LABEL, item, node
 
 RELAYS = {"goal": "pack", "relay": {"vendors": ["nvidia"]}}
 OBSERVES = {"goal": "observe", "config": {"relay": {"accept": []}}}
+KINDS = ("DaemonSet", "ConfigMap", "CustomResourceDefinition")
+TOPOLOGIES = "/apis/topology.node.k8s.io/v1alpha2/noderesourcetopologies"
 POLICY = "MutatingAdmissionPolicy"
 
 
@@ -30,11 +33,11 @@ class Cluster:
         return done
 
     def render(self, values, namespace="default"):
-        """Return the DaemonSet, its ConfigMap and the redirection policy by kind, without their namespace."""
+        """Return the objects of ``KINDS`` and the redirection policy by kind, without their namespace."""
         command = (built("helm"), "template", "np", CHART, "-n", namespace, "--set=image.repository=x", "-f-")
         found = {}
         for one in filter(None, yaml.safe_load_all(self.run(*command, text=yaml.safe_dump(values)).stdout)):
-            if one["kind"] in ("DaemonSet", "ConfigMap") or one["metadata"]["name"].endswith("-redirect"):
+            if one["kind"] in KINDS or one["metadata"]["name"].endswith("-redirect"):
                 one["metadata"].pop("namespace", None)
                 found[one["kind"]] = one
         return found
@@ -44,6 +47,18 @@ class Cluster:
 
     def cleanup(self, *options):
         return self.run(CHART.parents[1] / "kubectl-plugin/kubectl-numaplace", "cleanup", *options)
+
+    def grant(self, user, resources_by_verb):
+        kubectl = built("kubectl")
+        for verb, resources in resources_by_verb.items():
+            name = f"{user}-{verb}-{resources.partition(',')[0]}"
+            self.run(kubectl, "create", "clusterrole", name, f"--verb={verb}", f"--resource={resources}")
+            self.run(kubectl, "create", "clusterrolebinding", name, f"--clusterrole={name}", f"--user={user}")
+        last = (kubectl, "auth", "can-i", "--quiet", verb, resources.partition(",")[0], f"--as={user}")
+        until(
+            lambda: subprocess.run(last, env=self._env, capture_output=True, check=False).returncode == 0,
+            "the last binding to apply",
+        )
 
     def policies(self):
         return self.run(
@@ -118,13 +133,7 @@ def test_the_documented_permissions_suffice(cluster):
         "get": "nodes",
         "patch": "nodes",
     }
-    kubectl = built("kubectl")
-    for verb, resources in permissions.items():
-        cluster.run(kubectl, "create", "clusterrole", verb, f"--verb={verb}", f"--resource={resources}")
-        cluster.run(kubectl, "create", "clusterrolebinding", verb, f"--clusterrole={verb}", "--user=cleaner")
-    review = {"spec": {"user": "cleaner", "resourceAttributes": {"verb": "patch", "resource": "nodes"}}}
-    reviews = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
-    until(lambda: cluster.api.create(reviews, review)["status"]["allowed"], "the last binding to apply")
+    cluster.grant("cleaner", permissions)
     cluster.api.create("/api/v1/nodes", {"metadata": {"name": "n1", "labels": {GPU_LABEL: "1"}}})
     cluster.apply(cluster.render(RELAYS)[POLICY])
 
@@ -132,3 +141,32 @@ def test_the_documented_permissions_suffice(cluster):
 
     assert cluster.policies() == []
     assert [one["metadata"].get("labels", {}) for one in cluster.api.items("/api/v1/nodes")] == [{}]
+
+
+def test_labels_and_topologies_go_with_one_line_each_as_with_the_fake_kubectl(cluster):
+    """This test is the last, because the definition stays."""
+    kubectl, fake = built("kubectl"), FakeCluster()
+    cluster.apply(cluster.render({"nodeResourceTopologyCRD": {"create": True}})["CustomResourceDefinition"])
+    cluster.run(kubectl, "wait", "crd", "--all", "--for=condition=Established")
+    for size, manager in enumerate(("numaplace", "numaplace", "nfd"), 1):
+        name, labels = f"n{size}", {f"free.aligned.lt-{size}.nvidia.com.numaplace.io/gpu": "", "zone": "a"}
+        metadata = {"name": name, "labels": {"app.kubernetes.io/managed-by": manager}}
+        kind = {"apiVersion": "topology.node.k8s.io/v1alpha2", "kind": "NodeResourceTopology"}
+        cluster.api.create("/api/v1/nodes", {"metadata": {"name": name, "labels": labels}})
+        cluster.api.create(TOPOLOGIES, kind | {"metadata": metadata, "zones": []})
+        fake.add(node(name, labels=labels), item("NodeResourceTopology", **metadata))
+
+    def names():
+        return [one["metadata"]["name"] for one in cluster.api.items(TOPOLOGIES)]
+
+    cluster.grant("partial", {"list": "pods,nodes,daemonsets", "get": "nodes", "patch": "nodes"})
+    without_permission = cluster.cleanup("--as=partial")
+    assert "the NodeResourceTopology objects were not checked" in without_permission.stderr
+    assert [one["metadata"]["labels"] for one in cluster.api.items("/api/v1/nodes")] == [{"zone": "a"}] * 3
+    assert names() == ["n1", "n2", "n3"]
+
+    cluster.grant("partial", {"list": "noderesourcetopologies", "delete": "noderesourcetopologies"})
+    permitted = cluster.cleanup("--as=partial")
+    assert names() == ["n3"]
+    printed = without_permission.stdout.splitlines() + permitted.stdout.splitlines()[2:]
+    assert (printed, len(printed)) == (fake.plugin("cleanup").out.splitlines(), 6)

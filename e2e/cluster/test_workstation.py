@@ -29,6 +29,7 @@ UNUSUAL_DEFAULTS = {
     "all-namespaces=true selector=team=a field-selector=metadata.name=a ignore-not-found=true "
     "watch=true output-watch-events=true",
     "logs": "all-containers=true follow=true",
+    "patch": "output=yaml local=true",
     "version": "output=yaml client=true",
 }
 ASKS_ON_STDERR = 'printf "Password: " >&2; read -r word; [ "$word" = right ]'

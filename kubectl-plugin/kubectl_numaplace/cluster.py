@@ -43,6 +43,7 @@ _API_PATHS = {
     "mutatingwebhookconfigurations": "/apis/admissionregistration.k8s.io/v1",
     "validatingwebhookconfigurations": "/apis/admissionregistration.k8s.io/v1",
 }
+TOPOLOGIES = "noderesourcetopologies.topology.node.k8s.io"
 _NOT_ENDED = "status.phase!=Succeeded,status.phase!=Failed"
 
 _Record = TypeVar("_Record")
@@ -183,6 +184,14 @@ class Cluster:
     def namespaces_labelled_to_wait(self) -> list[str]:
         return self.listed("namespaces", name_of, labels=WAIT_LABEL)
 
+    def topologies(self) -> list[str]:
+        """Return the names of numaplace's NodeResourceTopology objects, which are those of their nodes."""
+        selector = "--selector", "app.kubernetes.io/managed-by=numaplace"
+        named = self._arguments.nodes
+        return [
+            one for one in self._if_served(TOPOLOGIES, name_of, *selector) or () if not named or one in named
+        ]
+
     # Admission
 
     @_once
@@ -210,19 +219,26 @@ class Cluster:
         return {one.name: use_of_redirection(one, daemon_sets) for one in policies if one.redirects_plugins}
 
     def _policies(self, kind: str, *options: str) -> list[Policy] | None:
-        """Return policies and bindings; ``None`` if the API server is too old for them.
+        """Return policies and bindings; ``None`` if the API server is too old for them."""
+        return self._if_served(
+            f"{kind}admissionpolicies,{kind}admissionpolicybindings", read_policy, *options
+        )
 
-        Their API version depends on the cluster, and they are few. So kubectl finds and lists them.
+    def _if_served(
+        self, plurals: str, read: Callable[[Json], _Record], *options: str
+    ) -> list[_Record] | None:
+        """Return ``None`` if the cluster lacks the kind.
+
+        kubectl's discovery finds that and the API version, even for a user who may not list the kind.
         """
-        plurals = f"{kind}admissionpolicies,{kind}admissionpolicybindings"
-        with _reading(f"the cluster's {kind}admissionpolicies"):
+        with _reading(f"the cluster's {plurals.partition(',')[0]}"):
             try:
                 found = self._kubectl.get(plurals, *options, "--output", "json")
             except RequestError as error:
                 if "have a resource type" in str(error):
                     return None
                 raise
-            return [read_policy(item) for item in found["items"]]
+            return [read(item) for item in found["items"]]
 
 
 @contextmanager

@@ -25,6 +25,7 @@ _REQUIRED_DEFAULTS = {
         *("--watch=false", "--output-watch-events=false"),
     ),
     "logs": ("--all-containers=false", "--follow=false"),
+    "patch": ("--output=", "--local=false"),
     "version": ("--client=false", "--output="),
 }
 

@@ -211,11 +211,11 @@ Exit code 1: a plugin was not restarted, or a node still lacks its devices.""",
         """\
 Completes an uninstallation or a rollback. Deletes the redirection policies of the chart whose daemons
 have no relay, restarts the device plugins that are redirected to numaplace where no daemon relays them,
-and removes the fit labels that no daemon keeps up to date. It also restarts the plugins whose devices a
-killed daemon has certainly not handed back, and prints the command for other plugins that may need a
-restart. Running workloads keep their devices. If an object may be in use, or may not belong to
-numaplace, it is kept, and the command that deletes it is printed.
-Exit code 1: a node still lacks its devices, or keeps stale labels.""",
+and removes the fit labels and NodeResourceTopology objects that no daemon keeps up to date. It also
+restarts the plugins whose devices a killed daemon has certainly not handed back, and prints the command
+for other plugins that may need a restart. Running workloads keep their devices. If an object may be in
+use, or may not belong to numaplace, it is kept, and the command that deletes it is printed.
+Exit code 1: a node still lacks its devices, or keeps stale labels or a stale object.""",
     ),
     "version": Help(
         "version [--client]",
