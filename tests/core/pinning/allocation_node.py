@@ -15,10 +15,12 @@ GI = 1024**3
 PER_NODE = 8
 
 
-def allocator(nodes: int = 2, *, memory: int | tuple[int, ...] = 32, **settings) -> Allocator:
-    """Nodes of 8 CPUs (cores of 2) and ``memory`` GiB, which may be given for each node."""
+def allocator(
+    nodes: int = 2, *, memory: int | tuple[int, ...] = 32, per_node=PER_NODE, **settings
+) -> Allocator:
+    """Nodes of ``per_node`` CPUs (cores of 2) and ``memory`` GiB, which may be given for each node."""
     sizes = memory if isinstance(memory, tuple) else (memory,) * nodes
-    cpus = {node: frozenset(range(node * PER_NODE, (node + 1) * PER_NODE)) for node in range(nodes)}
+    cpus = {node: frozenset(range(node * per_node, (node + 1) * per_node)) for node in range(nodes)}
     details = {cpu: CpuDetail(node, node, cpu // 2 * 2, node) for node, own in cpus.items() for cpu in own}
     return allocator_for(
         NumaTopology(tuple(range(nodes)), cpus),

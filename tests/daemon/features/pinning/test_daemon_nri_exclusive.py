@@ -177,6 +177,19 @@ async def test_a_pod_that_goes_before_its_container_comes_leaves_its_cpus(node: 
     assert len(cpus(node, made)) == 6
 
 
+async def test_later_neighbours_do_not_squeeze_a_shared_container_and_it_returns_after_them(node):
+    async with node.serving("exclusive", strategy="most-allocated"):
+        gpu = await node.run("gpu", {GPU: 1})
+        [numa] = node.numa_nodes("gpu")
+        assert cpus(node, gpu) == HOME[numa]
+        trainer = await whole(node, "trainer", 5, {GPU: 1})
+        assert cpus(node, trainer) < HOME[numa]
+        assert cpus(node, gpu) == ALL - cpus(node, trainer)
+        await node.site.kubelet.remove(pod("trainer"))
+        await node.runtime.remove_pod(trainer.pod_id)
+        await until(lambda: cpus(node, gpu) == HOME[numa])
+
+
 async def test_cpus_stay_shared_until_their_container_comes(node: Node) -> None:
     """A kubelet that restarts may refuse the pod after all, and the runtime never hears of it."""
     node.site.pods_api = True
