@@ -83,6 +83,11 @@ class PodSpecs:
         """Whether waiting for a missing spec can succeed."""
         return self.watching or (self._reader is not None and self._served is not False)
 
+    @property
+    def may_arrive(self) -> bool:
+        """Whether a missing spec can still arrive, if only after an outage of the API server."""
+        return self._server is not None or self.has_source
+
     def expect(self) -> None:
         """Start reading specs from the Pods API now, before PodResources lists the pod under admission.
 

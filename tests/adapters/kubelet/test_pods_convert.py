@@ -165,3 +165,11 @@ def test_the_label_that_declines_the_marker_is_read(value, declines):
     message.metadata.labels["numaplace.io/inject-marker"] = value
     (pod,) = PodsDecoder().decode(reply(message.SerializeToString()))
     assert pod.declines_marker is declines
+
+
+def test_only_containers_whose_env_has_nvidias_variable_are_named():
+    pod = pb.Pod.FromString(marshalled("a"))
+    pod.spec.containers[0].env.add(name="NVIDIA_DRIVER_CAPABILITIES")
+    pod.spec.init_containers.add(name="init").env.add(name="NVIDIA_VISIBLE_DEVICES")
+    [found] = PodsDecoder().decode(reply(pod.SerializeToString()))
+    assert found.sets_visible_gpus == ("init",)

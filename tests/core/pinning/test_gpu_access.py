@@ -2,7 +2,7 @@
 
 import pytest
 from numaplace.adapters.nri.values import ANY, GpuRequest
-from numaplace.core.pinning.gpu_access import AT_RISK, SAFE, NvidiaDriver, gpu_access
+from numaplace.core.pinning.gpu_access import AT_RISK, SAFE, UNDECIDED, NvidiaDriver, gpu_access
 
 DRIVER = NvidiaDriver({"GPU-a": 3, "GPU-b": 0, "GPU-c": 1}, uvm_major=509)
 CONTROL = {
@@ -12,7 +12,8 @@ CONTROL = {
     "/dev/nvidia-uvm-tools": (509, 1),
 }
 A, B = {"/dev/nvidia3": (195, 3)}, {"/dev/nvidia0": (195, 0)}
-NEW = {"cgroups_path": "kubepods.slice:cri-containerd:1", "is_node_agent": False, "may_add": True}
+NEW = {"cgroups_path": "kubepods.slice:cri-containerd:1", "may_add": True}
+NEW |= {"is_node_agent": False, "sets_variable": False}
 
 
 def judged(visible, *allocated, driver=DRIVER, spec=frozendict(), **facts):
@@ -46,6 +47,8 @@ def test_a_new_container_gets_only_its_allocated_gpus_and_a_running_one_is_at_ri
         ("GPU-unlisted", ["GPU-unlisted"], {}),
         ("/var/run/nvidia-container-devices", [], {}),
         ("all", [], {"is_node_agent": True}),
+        ("all", [], {"sets_variable": True}),
+        ("all", ["0000:3b:00.2"], {"sets_variable": True}),
         ("all", ["GPU-a"], {"is_node_agent": True}),
         ("GPU-a", ["GPU-a"], {"driver": NvidiaDriver(DRIVER.minors)}),
         ("GPU-a", ["GPU-a"], {"spec": {"has_channels": True}}),
@@ -79,3 +82,9 @@ def test_a_safe_container_is_unchanged(visible, allocated, more, may_add):
 def test_a_node_that_another_plugin_has_added_is_not_added_again():
     access = judged("GPU-a", "GPU-a", spec={"allowed": frozenset({(195, 255)})})
     assert access.devices.keys() == (A | CONTROL).keys() - {"/dev/nvidiactl"}
+
+
+def test_only_a_container_with_all_and_no_gpu_awaits_its_spec():
+    assert judged("all", sets_variable=None) == UNDECIDED
+    assert judged("all", "GPU-b", sets_variable=None).devices == B | CONTROL
+    assert judged("0", sets_variable=None) == AT_RISK

@@ -32,6 +32,8 @@ NUMA nodes only. The kubelet therefore aligns a container that requests a marker
 """
 
 HUGEPAGES_PREFIX = "hugepages-"
+VISIBLE_GPUS = "NVIDIA_VISIBLE_DEVICES"
+"""The environment variable by which NVIDIA's runtime gives a container GPUs."""
 MAX_DEVICE_ID_LENGTH = 63
 
 _PREFIX = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")

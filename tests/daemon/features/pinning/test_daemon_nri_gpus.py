@@ -133,6 +133,43 @@ async def test_without_the_label_the_owner_shows_a_daemon_set(node, owner):
             assert await reported(served) == [("gpu", "gpu-at-risk")] * (owner == "DaemonSet")
 
 
+def manifest(**env_by_container):
+    containers = [{"name": name, "env": env} for name, env in env_by_container.items()]
+    metadata = {"namespace": "default", "name": "gpu", "uid": "uid-gpu"}
+    return {"metadata": metadata, "spec": {"nodeName": NODE, "containers": containers}}
+
+
+async def launch_with_sidecar(node):
+    """Both containers have the value ``all``, as every CUDA image does."""
+    main = await node.launch("gpu", visible="all", sandbox={"uid": "uid-gpu"})
+    sandbox = node.runtime.pods[main.pod_id]
+    return main, await node.start(sandbox, "sidecar", size(0), gpus=main.gpus, cgroups_path=SYSTEMD)
+
+
+@pytest.mark.parametrize("source", [{"value": "all"}, {"valueFrom": {"configMapKeyRef": {"key": "gpus"}}}])
+@pytest.mark.parametrize("order", ["daemon, spec, pod", "spec, pod, daemon", "daemon, pod", "pod, daemon"])
+async def test_only_the_container_whose_manifest_sets_all_gets_no_update(node, order, source):
+    """Where the order lacks the spec, it arrives only after the databases."""
+    api = FakeApiServer()
+    spec = manifest(main=[{"name": "NVIDIA_VISIBLE_DEVICES", **source}], sidecar=[{"name": "OTHER"}])
+    if "spec" in order:
+        api.put(spec)
+    if not order.startswith("daemon"):
+        main, sidecar = await launch_with_sidecar(node)
+    with api.serving():
+        async with node.serving("exclusive", env=env_of(node.site, api)) as served:
+            if order.startswith("daemon"):
+                main, sidecar = await launch_with_sidecar(node)
+            exclusive = await node.databases()
+            api.put(spec)
+            await until(lambda: node.cpus(sidecar) == ALL - exclusive)
+            degraded = (await page(served))["degraded"]
+            assert [(one["container"], one["reason"]) for one in degraded] == [("main", "gpu-at-risk")]
+            if "spec" in order:
+                assert len(served.log.events("a container lacks its CPUs or memory")) == 1
+    assert main.id not in node.runtime.updated
+
+
 async def test_an_exporter_is_safe_on_a_node_without_gpus(node):
     node.site.resources = ()
     for gpu in [*node.site.host.tree.path("proc/driver/nvidia/gpus").iterdir()]:

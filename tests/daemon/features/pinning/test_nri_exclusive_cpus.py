@@ -57,7 +57,7 @@ def plugin(sysfs: Path, log: EventLog | None = None) -> ExclusiveCpus:
         sysfs=sysfs,
         node=node,
         devices=DeviceNodes(node, NoLists(), Checkpoint(Path("none")), ours=lambda: ()),
-        gpus=Gpus(Checkpoint(Path("none")), specs=Specs, sysfs=sysfs, procfs=Path("none")),
+        gpus=Gpus(Checkpoint(Path("none")), pods=None, sysfs=sysfs, procfs=Path("none")),
         pods=SimpleNamespace(specs=NO_SPECS, has_source=False),
         may_be_stopping=lambda: True,
         deleted=lambda: (),
