@@ -1,6 +1,6 @@
-"""Finds the *candidates* of a request: the smallest sets of NUMA nodes that have enough available devices.
+"""Finds the candidates of a request: the smallest sets of NUMA nodes that have enough available devices.
 
-A set is a bit mask, and its *width* is its number of NUMA nodes. A large machine has too many sets to try
+A set is a bit mask, and its width is its number of NUMA nodes. A large machine has too many sets to try
 them all (2^34 in kubernetes/kubernetes#135541). But the search needs only the NUMA nodes that have devices.
 It can also stop at the first width that fits, because a wider mask never wins against a narrower mask
 (KEP-6007, "Allocation-Aware Policy Options", step 2). If a width has too many combinations of NUMA nodes, a
@@ -47,10 +47,10 @@ def fitting_masks(
 ) -> Fitting:
     """Return the candidates of a request. They do not depend on the node's allocation state."""
     included = list(dict.fromkeys(must_include))[: max(size, 0)]
-    pool = frozenset(available)
+    devices = frozenset(available)
     if must_include:
-        pool = pool.difference(must_include).union(included)
-    counts = {mask: count for mask, count in Counter(map(index.mask.get, pool)).items() if mask}
+        devices = devices.difference(must_include).union(included)
+    counts = {mask: count for mask, count in Counter(map(index.mask.get, devices)).items() if mask}
     required = [index.mask.get(device_id, 0) for device_id in included]
     return Fitting(candidate_masks(counts, size, required=required, topology=topology), counts)
 

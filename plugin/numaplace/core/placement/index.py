@@ -1,4 +1,4 @@
-"""Lookup tables of a resource's devices. They are computed when the devices change, not for each call."""
+"""Builds lookup tables of a resource's devices when those change, so that no call has to."""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

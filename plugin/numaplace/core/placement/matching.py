@@ -1,18 +1,16 @@
-"""Matches *followers* (NICs) with *leaders* (GPUs) on the tree of a machine's NUMA nodes and PCI bridges.
+"""Matches followers (NICs) with leaders (GPUs) on the tree of a machine's NUMA nodes and PCI bridges.
 
 The NIC that is best for one GPU may be the only NIC near another GPU, so a container's devices are chosen
 together. Trying all sets would take too long for an admission. This module uses the following terms:
 
-- An *area* is a node of the tree. From the widest to the narrowest, the areas are: groups of near NUMA nodes,
-  NUMA node, host bridge, root port, switch, card. A *pair* is a chosen GPU and a chosen NIC in the same area.
-  An area with 2 chosen GPUs and 3 chosen NICs has 2 pairs.
-- ``core.model.located.Port`` defines a *port*.
-- A *network* is a set of NIC ports from which the container gets some devices. It is usually the ports of one
+- From the widest to the narrowest, the subtrees are: groups of near NUMA nodes, NUMA node, host bridge, root
+  port, switch, card. A pair is a chosen GPU and a chosen NIC in the same subtree. A subtree with 2 chosen
+  GPUs and 3 chosen NICs has 2 pairs.
+- A network is a set of NIC ports from which the container gets some devices. It is usually the ports of one
   resource.
-- The *worth* of a choice is one integer with a digit for each criterion in ``_CRITERIA``, the most important
+- The worth of a choice is one integer with a digit for each criterion in ``_CRITERIA``, the most important
   first. So worths can be added, and they compare in the order of preference.
-- A *gain* is the worth that one more device of a network adds.
-- A *way* is one choice of leaders in an area, with the gains that it allows.
+- A gain is the worth that one more device of a network adds.
 
 For example, a container requests two VFs for two GPUs that share a switch with the port A. The port B is
 below another host bridge of their NUMA node. The gains begin with these digits:
@@ -23,17 +21,17 @@ below another host bridge of their NUMA node. The gains begin with these digits:
     first VF of B   0                0           at most 1     1
 
 The first VF of A is within GPUDirect reach of both GPUs. The second VF of A adds no port, but it forms a pair
-with a GPU in three areas: the root port, the host bridge and the NUMA node. A VF of B could form a pair only
-in the NUMA node, so both VFs come from A.
+with a GPU in three subtrees: the root port, the host bridge and the NUMA node. A VF of B could form a pair
+only in the NUMA node, so both VFs come from A.
 
-Once the leaders are fixed, the gains within an area never increase: a second follower adds at most as much
-worth as the first. So an area's gains come from merging the sorted gains of its children, and the largest
+Once the leaders are fixed, the gains within a subtree never increase: a second follower adds at most as much
+worth as the first. So a subtree's gains come from merging the sorted gains of its children, and the largest
 gains are the best devices (K. Murota, "Discrete Convex Analysis", 2003, laminar concave functions).
 
-The leaders are chosen from the leaves of the tree upwards. For each number of leaders, an area keeps several
-ways, because which way is best depends on how many followers the other areas supply. An area drops a way only
-if another way is at least as good in every case. The choice of followers and the choice of leaders are both
-exact, and are tested against brute force.
+The leaders are chosen from the leaves of the tree upwards. For each number of leaders, a subtree keeps
+several partial choices, because which choice is best depends on how many followers the other subtrees supply.
+A subtree drops a choice only if another choice is at least as good in every case. The choice of followers and
+the choice of leaders are both exact, and are tested against brute force.
 """
 
 from collections import Counter
@@ -90,9 +88,9 @@ _MOST_USED = 1023
 """A port's used devices are counted up to this number, so that the sum over a request fits one digit."""
 
 _RIVALS = 4
-"""``_unbeaten`` compares each way with only this many of the best ways.
+"""``_unbeaten`` compares each choice with only this many of the best choices.
 
-It may therefore keep a way that could be dropped. That costs time, but does not change the result.
+It may therefore keep a choice that could be dropped. That costs time, but does not change the result.
 """
 
 
@@ -134,8 +132,8 @@ class Match(NamedTuple):
 class _Member(NamedTuple):
     """A port of leaders or followers in the tree. ``network`` and ``gains`` are only set for followers.
 
-    ``route`` names the port's areas, the widest first. An empty name means that the port shares that area
-    with no other port. Each route ends with an empty name.
+    ``route`` names the port's subtrees, the widest first. An empty name means that the port shares that
+    subtree with no other port. Each route ends with an empty name.
     """
 
     route: tuple[str, ...]
@@ -146,16 +144,16 @@ class _Member(NamedTuple):
     gains: tuple[int, ...] = ()
 
 
-class _Way(NamedTuple):
-    """The leaders ``taken`` in an area, their ``worth`` so far, and each network's gains, largest first."""
+class _PartialChoice(NamedTuple):
+    """The leaders ``taken`` in a subtree, their ``worth`` so far, and each network's gains, largest first."""
 
     worth: int
     gains: tuple[tuple[int, ...], ...]
     taken: tuple[Port, ...]
 
 
-_Ways = dict[int, list[_Way]]
-"""The ways by their number of leaders. Of equally good ways, the one with the earlier leaders comes first."""
+_ChoicesByCount = dict[int, list[_PartialChoice]]
+"""The choices by their number of leaders. Of equally good ones, that with earlier leaders comes first."""
 
 
 def best_followers(
@@ -168,7 +166,7 @@ def best_followers(
     the port on which this container has the fewest devices, and finally to the port that is listed first.
     """
     size = sum(leader.allocated for leader in leaders)
-    (gains,) = Matcher(topology, [network], size=size, without_nic=without_nic).best_way(leaders).gains
+    (gains,) = Matcher(topology, [network], size=size, without_nic=without_nic).best_choice(leaders).gains
     return [network.port_uses[_fewer_is_better(_digit(gain, _EARLIER_PORT))].port for gain in gains]
 
 
@@ -186,7 +184,7 @@ class Matcher:
 
     ``cpu_capacity`` is the number of leaders for which each NUMA node has enough free CPUs. Only
     ``best_followers`` passes ``without_nic``, which turns on the digits that break ties between followers.
-    Use one instance for all sets of NUMA nodes that a request compares, so that each area is computed only
+    Use one instance for all sets of NUMA nodes that a request compares, so that each subtree is computed only
     once.
     """
 
@@ -213,18 +211,18 @@ class Matcher:
             -(-(network.needed + sum(use.allocated for use in network.port_uses)) // max(size, 1))
             for network in networks
         ]
-        self._ways_cache: dict[tuple[int, tuple[_Member, ...], int, int], _Ways] = {}
+        self._choices_cache: dict[tuple[int, tuple[_Member, ...], int, int], _ChoicesByCount] = {}
         self._numa_routes: dict[int, tuple[str, ...]] = {}
         self._root_port_masks: dict[str, int] = {}
         self._followers: list[_Member] | None = None
 
     def best(self, leaders: Sequence[PortUse]) -> Match:
         """Return the best available leaders to add to the allocated ones. Earlier ports win a tie."""
-        way = self.best_way(leaders)
-        total = _total(way)
-        return Match(total // _SAME_SWITCH, _digit(total, _LOCAL_CPUS), Counter(way.taken))
+        choice = self.best_choice(leaders)
+        total = _total(choice)
+        return Match(total // _SAME_SWITCH, _digit(total, _LOCAL_CPUS), Counter(choice.taken))
 
-    def best_way(self, leaders: Sequence[PortUse]) -> _Way:
+    def best_choice(self, leaders: Sequence[PortUse]) -> _PartialChoice:
         if self._followers is None:
             # A plugin may publish a device without a NUMA node. It then gets the NUMA node of another device
             # below its root port.
@@ -240,7 +238,7 @@ class Matcher:
         )
         count = min(self._size - sum(one.allocated for one in members), sum(one.available for one in members))
         return max(
-            self._ways_in_area(0, members, self._followers, least=count, most=count)[count], key=_total
+            self._choices_in_subtree(0, members, self._followers, least=count, most=count)[count], key=_total
         )
 
     def _route(self, port: Port) -> tuple[str, ...]:
@@ -268,39 +266,39 @@ class Matcher:
                     gains[0] += _ALL_PORTS
                 yield _Member(self._route(port), allocated, available, port, number, tuple(gains))
 
-    def _ways_in_area(
+    def _choices_in_subtree(
         self, depth: int, leaders: tuple[_Member, ...], followers: Sequence[_Member], *, least: int, most: int
-    ) -> _Ways:
-        """Return the ways to take ``least`` to ``most`` of the leaders of one area.
+    ) -> _ChoicesByCount:
+        """Return the choices to take ``least`` to ``most`` of the leaders of one subtree.
 
         The routes of all ``leaders`` are equal before the index ``depth``.
         """
         key = (depth, leaders, least, most)
-        if key in self._ways_cache:
-            return self._ways_cache[key]
+        if key in self._choices_cache:
+            return self._choices_cache[key]
         self._interrupt()
-        # Nested areas that contain the same ports are handled in one step, down to the depth ``split``.
+        # Nested subtrees that contain the same ports are handled in one step, down to the depth ``split``.
         routes = [one.route for one in (*leaders, *followers)]
         first, last, split = min(routes), max(routes), depth
         while first[split] and first[split] == last[split]:
             split += 1
-        ways = self._combine_children(split, leaders, followers, least=least, most=most)
+        choices = self._combine_children(split, leaders, followers, least=least, most=most)
         if split > depth:
             allocated = sum(one.allocated for one in leaders)
-            for count, found in ways.items():
-                ways[count] = self._add_pair_worth(
+            for count, found in choices.items():
+                choices[count] = self._add_pair_worth(
                     found, range(depth, split), first, allocated + count, followers
                 )
-        self._ways_cache[key] = ways
-        return ways
+        self._choices_cache[key] = choices
+        return choices
 
     def _combine_children(
         self, depth: int, leaders: tuple[_Member, ...], followers: Sequence[_Member], *, least: int, most: int
-    ) -> _Ways:
-        """Return the ways of an area from the ways of its children, which are the areas at ``depth``."""
+    ) -> _ChoicesByCount:
+        """Return the choices of a subtree from those of its children, which are the subtrees at ``depth``."""
         children: dict[str, tuple[list[_Member], list[_Member]]] = {}
-        # Within a NUMA node, a leader's child area matters only if it contains a follower. The leaders of all
-        # other child areas are equally good, so they are collected under the empty name.
+        # Within a NUMA node, a leader's subtree matters only if it contains a follower. The leaders of all
+        # other subtrees are equally good, so they are collected under the empty name.
         names = {one.route[depth] for one in (followers if depth > self._numa_depth else leaders)}
         for leader in leaders:
             name = leader.route[depth]
@@ -316,19 +314,19 @@ class Matcher:
         alike, _ = children.pop("", ([], []))
         ports = tuple([leader.port for leader in alike for _ in range(min(leader.available, most))][:most])
         own_gains = self._largest_gains(gains)
-        ways = {
-            count: [_Way(_ALL_PORTS * ports_in_use, own_gains, ports[:count])]
+        choices = {
+            count: [_PartialChoice(_ALL_PORTS * ports_in_use, own_gains, ports[:count])]
             for count in range(len(ports) + 1)
         }
         later = sum([leader.available for leader in leaders]) - sum([leader.available for leader in alike])
         for child_leaders, child_followers in children.values():
             available = sum([leader.available for leader in child_leaders])
             later -= available
-            child = self._ways_in_area(
+            child = self._choices_in_subtree(
                 depth, tuple(child_leaders), child_followers, least=0, most=min(most, available)
             )
-            ways = self._join_ways(ways, child, least=least - later, most=most)
-        return ways
+            choices = self._join_choices(choices, child, least=least - later, most=most)
+        return choices
 
     def _largest_gains(self, gains: Iterable[Iterable[int]]) -> tuple[tuple[int, ...], ...]:
         return tuple(
@@ -338,15 +336,17 @@ class Matcher:
             ]
         )
 
-    def _join_ways(self, earlier: _Ways, later: _Ways, *, least: int, most: int) -> _Ways:
-        """Combine the ways of two disjoint areas, for totals of ``least`` to ``most`` leaders."""
-        joined: _Ways = {}
+    def _join_choices(
+        self, earlier: _ChoicesByCount, later: _ChoicesByCount, *, least: int, most: int
+    ) -> _ChoicesByCount:
+        """Combine the choices of two disjoint subtrees, for totals of ``least`` to ``most`` leaders."""
+        joined: _ChoicesByCount = {}
         for before in sorted(earlier, reverse=True):
             self._interrupt()
             for more, others in later.items():
                 if least <= before + more <= most:
                     joined.setdefault(before + more, []).extend(
-                        _Way(
+                        _PartialChoice(
                             one.worth + other.worth,
                             self._largest_gains(map(tuple.__add__, one.gains, other.gains, strict=True)),
                             one.taken + other.taken,
@@ -354,19 +354,19 @@ class Matcher:
                         for one in earlier[before]
                         for other in others
                     )
-        return {count: _unbeaten(ways) for count, ways in joined.items()}
+        return {count: _unbeaten(choices) for count, choices in joined.items()}
 
     def _add_pair_worth(
         self,
-        ways: list[_Way],
+        choices: list[_PartialChoice],
         levels: range,
         route: Sequence[str],
         leaders: int,
         followers: Sequence[_Member],
-    ) -> list[_Way]:
-        """Add the worth of the pairs that this number of leaders can form in the areas at ``levels``."""
+    ) -> list[_PartialChoice]:
+        """Add the worth of the pairs that this number of leaders can form in the subtrees at ``levels``."""
         if not leaders:
-            return ways
+            return choices
         pair = sum(self._pair_worths[levels.start : levels.stop])
         worth = 0
         if self._numa_depth in levels:
@@ -384,15 +384,19 @@ class Matcher:
                     (_NEAR_PORTS, min(per_leader * leaders, len(ports)), in_use),
                     (_GPUDIRECT_REACH * leaders, 1, allocated),
                 ]
-            bonus = [0] * len(ways[0].gains[number])
+            bonus = [0] * len(choices[0].gains[number])
             for award, room, filled in awards:
                 worth += award * min(room, filled)
                 for position in range(min(room - filled, len(bonus))):
                     bonus[position] += award
             bonuses.append(bonus)
         return [
-            _Way(way.worth + worth, tuple(map(_with_bonus, way.gains, bonuses, strict=True)), way.taken)
-            for way in ways
+            _PartialChoice(
+                choice.worth + worth,
+                tuple(map(_with_bonus, choice.gains, bonuses, strict=True)),
+                choice.taken,
+            )
+            for choice in choices
         ]
 
 
@@ -400,25 +404,25 @@ def _with_bonus(gains: Sequence[int], bonus: Sequence[int]) -> tuple[int, ...]:
     return tuple(map(int.__add__, gains, bonus, strict=True))
 
 
-def _total(way: _Way) -> int:
-    return way.worth + sum(map(sum, way.gains))
+def _total(choice: _PartialChoice) -> int:
+    return choice.worth + sum(map(sum, choice.gains))
 
 
-def _unbeaten(ways: list[_Way]) -> list[_Way]:
-    """Drop each way that another way equals or beats, for any number of followers taken from this area."""
-    if len(ways) == 1:
-        return ways
-    kept: dict[object, _Way] = {}
-    rivals: list[_Way] = []
-    for way in sorted(ways, key=_total, reverse=True):
-        if way.gains not in kept and not any(_beats(rival, way) for rival in rivals):
-            kept[way.gains] = way
-            rivals = [*rivals, way][:_RIVALS]
+def _unbeaten(choices: list[_PartialChoice]) -> list[_PartialChoice]:
+    """Drop each choice that another equals or beats, for any number of followers from this subtree."""
+    if len(choices) == 1:
+        return choices
+    kept: dict[object, _PartialChoice] = {}
+    rivals: list[_PartialChoice] = []
+    for choice in sorted(choices, key=_total, reverse=True):
+        if choice.gains not in kept and not any(_beats(rival, choice) for rival in rivals):
+            kept[choice.gains] = choice
+            rivals = [*rivals, choice][:_RIVALS]
     return list(kept.values())
 
 
-def _beats(one: _Way, other: _Way) -> bool:
-    """Return whether ``one`` is at least as good as ``other``, for any number of followers from the area."""
+def _beats(one: _PartialChoice, other: _PartialChoice) -> bool:
+    """Return whether ``one`` is at least as good as ``other``, for any number of followers."""
     lead = one.worth - other.worth
     for mine, theirs in zip(one.gains, other.gains, strict=True):
         lead += min(accumulate(map(sub, mine, theirs, strict=True), initial=0))

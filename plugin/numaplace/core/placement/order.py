@@ -67,7 +67,7 @@ def _spread(
 ) -> list[DeviceId]:
     """Return one share of each card, the least busy cards first, then a second share of each, and so on.
 
-    A *share* is a part of a card, such as a time slice. A plugin that takes the first available shares relies
+    A share is a part of a card, such as a time slice. A plugin that takes the first available shares relies
     on the kubelet's random order to spread pods over the cards. A fixed order would put all pods on one card.
     """
     cards = [sharing.card.get(device, device) for device in ordered]

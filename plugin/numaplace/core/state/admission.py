@@ -11,7 +11,7 @@ order. Then it gets exclusive CPUs, and then memory (``AddHintProvider``). There
 4. The kubelet does not call for a resource that the container already has.
 
 Several pods may appear at once, and init containers are not listed, so there may be several candidates. A
-*grant* is one of numaplace's responses to Allocate (``ledger``). The latest grant helps to choose among the
+grant is one of numaplace's responses to Allocate (``ledger``). The latest grant helps to choose among the
 candidates.
 """
 
@@ -76,10 +76,7 @@ class AdmissionLog:
 
     complete: frozenset[PodKey] = frozenset()
     _decided_at_seconds: float | None = None
-    """The time of the first *decision* since a new pod last appeared.
-
-    A decision is numaplace's response to a GetPreferredAllocation call.
-    """
+    """The time of the first response to GetPreferredAllocation since a new pod last appeared."""
 
     def after_list(self, change: ListChange) -> AdmissionLog:
         """Note a List. If it has a new pod, all other pods are complete. Pods that are gone are forgotten."""

@@ -1,6 +1,6 @@
 """Finds the pods that the API server has bound to the node, and that the kubelet may admit at any moment.
 
-A pod is *announced* when the API server first reports it on this node. It is *incoming* until a later
+A pod is announced when the API server first reports it on this node. It is incoming until a later
 PodResources List shows it.
 """
 

@@ -1,6 +1,6 @@
-"""A node's balance under the goal ``spread``, and the rule for warning of it.
+"""Decides when to warn of an uneven node under the goal ``spread``, because running pods never move.
 
-The *imbalance* of a resource is the gap between the used shares of its fullest and its emptiest NUMA node, in
+The imbalance of a resource is the gap between the used shares of its fullest and its emptiest NUMA node, in
 percentage points (``measures.Measures.imbalance``). ``simulate.rebalancing`` computes a ``Balance``.
 """
 

@@ -1,6 +1,6 @@
-"""The node's capacity by NUMA node. Unlike the allocations, it rarely changes, so it is computed separately.
+"""Computes each NUMA node's capacity apart from its allocations, because it rarely changes.
 
-A *mask* is a set of NUMA nodes, with one bit for each. *Foreign* devices are those of other device plugins.
+Foreign devices are those of other device plugins.
 """
 
 from collections import Counter

@@ -1,7 +1,7 @@
-"""The figures by which operators compare a cluster before and after installing numaplace.
+"""Computes the figures by which operators compare a cluster before and after installing numaplace.
 
-The figures count GPUs with a near NIC, empty GPU nodes, and *split* containers, which use more NUMA nodes
-than they need. A NIC is *near* a GPU if the machine has no nearer NIC. A *team* is the containers of a pod
+The figures count GPUs with a near NIC, empty GPU nodes, and split containers, which use more NUMA nodes
+than they need. A NIC is near a GPU if the machine has no nearer NIC. A team is the containers of a pod
 that use their GPUs and NICs together. ``core.state.gpu_nics`` has the exact rules.
 
 The figures follow from the allocation state alone, so a daemon can compute them even if it places no devices.

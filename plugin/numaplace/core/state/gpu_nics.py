@@ -5,10 +5,9 @@ This module estimates those pairs, and counts only faults that another placement
 by the absolute PCI distance would instead blame every pod on a machine whose NICs are all far from its GPUs,
 or that has fewer NICs than GPUs.
 
-- A *team* is a pod's containers whose GPUs and NICs work together. It is usually a single container.
-- ``core.model.located.Port`` defines a *port*.
-- A NIC is *near* a GPU if the machine has no nearer NIC among the resources that the team requested.
-- A *rail* is a resource with a single card, such as ``rail0``. That card has no competitor in its own
+- A team is a pod's containers whose GPUs and NICs work together. It is usually a single container.
+- A NIC is near a GPU if the machine has no nearer NIC among the resources that the team requested.
+- A rail is a resource with a single card, such as ``rail0``. That card has no competitor in its own
   resource, so it would always count as near. It is therefore compared with the cards of all rails.
 
 For example, one switch has the GPUs ``a b`` and the ports ``p q``, and another has ``c`` and ``r``:
@@ -55,7 +54,7 @@ class GpuNics:
 
 
 def remoteness(topology: NumaTopology, level: Level, gpu_mask: int, nic_mask: int) -> tuple[Level, int]:
-    """Rank a NIC by its distance from a GPU. The NICs of the lowest rank are *near*.
+    """Rank a NIC by its distance from a GPU. The NICs of the lowest rank are near.
 
     ``level`` is the PCI distance between the two. All NICs within reach of GPUDirect RDMA rank alike. NICs on
     other NUMA nodes rank by ``NumaTopology.gap``.

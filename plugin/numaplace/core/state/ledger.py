@@ -1,18 +1,18 @@
-"""Tracks *grants*, which are numaplace's responses to Allocate, and the times at which devices became free.
+"""Tracks numaplace's responses to Allocate (grants), because PodResources shows their devices late or never.
 
-A grant is *in flight* until a PodResources List shows its devices, and the devices count as in use meanwhile.
-If a List lacks the devices, they may still be in use: the List may be older than the grant, and init
-containers keep devices without being listed (kubernetes/kubernetes#126765). A grant that is never listed
-expires in one of three ways:
+It also has the times at which devices became free. A grant is in flight until a PodResources List shows its
+devices, and the devices count as in use meanwhile. If a List lacks the devices, they may still be in use: the
+List may be older than the grant, and init containers keep devices without being listed
+(kubernetes/kubernetes#126765). A grant that is never listed expires in one of three ways:
 
 - The kubelet offers the grant's devices in a GetPreferredAllocation call. It offers only devices that are
   free or reusable.
 - A later List lacks the grant's pod, so that pod was rejected or deleted. ``pod_lost`` has the same effect on
   the grants whose pod is unknown.
-- The grant's pod is unknown, and a List shows that no pod can have the devices (``core.state.suspects``).
-  Without that proof, the grant expires at the first List after ``GRANT_GRACE_SECONDS`` or after a kubelet
-  restart. An init container may then still have the devices. numaplace counts them as free, but the kubelet
-  does not offer them.
+- The grant's pod is unknown, and a List shows that no pod can have the devices
+  (``core.state.possible_holders``). Without that proof, the grant expires at the first List after
+  ``GRANT_GRACE_SECONDS`` or after a kubelet restart. An init container may then still have the devices.
+  numaplace counts them as free, but the kubelet does not offer them.
 
 numaplace learns a grant's pod during the GetPreferredAllocation call that precedes Allocate. The kubelet
 skips that call in two cases: the container reuses devices, or the chosen NUMA nodes have exactly the
@@ -56,7 +56,7 @@ class Grant:
     """A List that was requested after this time shows the pod."""
     admitted: frozenset[PodKey] = field(default=frozenset(), compare=False, repr=False)
     """The pods that had finished admission before the grant, and so cannot be its pod."""
-    suspects: frozenset[PodKey] = frozenset()
+    possible_holders: frozenset[PodKey] = frozenset()
     """If the pod is not known, the pods that may have the devices according to the latest List."""
     may_reuse: bool = False
     """Whether the pod is known to have init containers, whose devices its later containers reuse."""
@@ -145,14 +145,14 @@ class GrantLedger:
             and device not in change.devices.held.get(resource, NO_IDS)
         }
 
-    def with_suspects(self, suspects: Mapping[Grant, frozenset[PodKey]]) -> GrantLedger:
+    def with_possible_holders(self, possible_holders: Mapping[Grant, frozenset[PodKey]]) -> GrantLedger:
         """Note the pods that may have the devices of these grants.
 
         If a grant has no such pod, ``after_list`` frees its devices.
         """
         judged = {
-            grant: replace(grant, suspects=pods, pod=None if pods else _LOST_POD)
-            for grant, pods in suspects.items()
+            grant: replace(grant, possible_holders=pods, pod=None if pods else _LOST_POD)
+            for grant, pods in possible_holders.items()
         }
         grants = {
             resource: {device: judged.get(grant, grant) for device, grant in held.items()}
@@ -237,7 +237,9 @@ class GrantLedger:
         """Return the devices in flight that are probably the pod's, such as those of its init containers."""
         return {
             resource: frozenset(
-                device for device, grant in grants.items() if grant.pod == pod or pod in grant.suspects
+                device
+                for device, grant in grants.items()
+                if grant.pod == pod or pod in grant.possible_holders
             )
             for resource, grants in self._grants.items()
         }

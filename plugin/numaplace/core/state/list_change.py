@@ -1,4 +1,4 @@
-"""The difference between two consecutive PodResources Lists, computed once for all consumers.
+"""Computes the difference between two PodResources Lists once, so that no consumer reads unchanged pods.
 
 The List decoder returns the same object for an unchanged pod, so an identity check skips most pods without
 comparing their contents.

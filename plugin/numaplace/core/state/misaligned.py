@@ -1,6 +1,6 @@
 """Finds containers that use more NUMA nodes than their resources would need on an empty node.
 
-This is the project's only definition of a *split* container. Events, the commands and the metrics use it.
+This is the project's only definition of a split container. Events, the commands and the metrics use it.
 
 A container's NICs should be as near to its GPUs as possible, but the nearest NICs of a resource may be on
 another NUMA node. Such NICs do not make the container split, because no better choice exists.

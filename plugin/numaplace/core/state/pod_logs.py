@@ -1,11 +1,11 @@
-"""Groups the records that track the node's pods. Each PodResources List updates all of these records."""
+"""Groups the records that track the node's pods, so that each PodResources List updates all of them."""
 
 from dataclasses import dataclass, field, replace
 
 from numaplace.core.state.admission import AdmissionLog
 from numaplace.core.state.announced_pods import AnnouncedPods
-from numaplace.core.state.companions import CompanionLog
 from numaplace.core.state.list_change import ListChange
+from numaplace.core.state.requested_together import RequestLog
 from numaplace.core.state.stability import StabilityLog
 from numaplace.core.state.unlisted_devices import UnlistedLog
 
@@ -16,7 +16,7 @@ class PodLogs:
 
     admission: AdmissionLog = field(default_factory=AdmissionLog)
     stability: StabilityLog = field(default_factory=StabilityLog)
-    companions: CompanionLog = field(default_factory=CompanionLog)
+    requests: RequestLog = field(default_factory=RequestLog)
     unlisted: UnlistedLog = field(default_factory=UnlistedLog)
     announced: AnnouncedPods = field(default_factory=AnnouncedPods)
 
@@ -25,7 +25,7 @@ class PodLogs:
         return PodLogs(
             admission,
             self.stability.after_list(change, admission.complete),
-            self.companions.after_list(change.entries, admission.complete),
+            self.requests.after_list(change.entries, admission.complete),
             self.unlisted if change.is_after_restart else self.unlisted.after_list(change.devices),
             self.announced.after_list(change),
         )

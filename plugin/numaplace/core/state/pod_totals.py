@@ -1,6 +1,6 @@
-"""Running totals of the resources that are allocated to pods.
+"""Keeps running totals of the pods' resources, so that an admission need not add up all pods.
 
-Few pods change between two PodResources Lists (``pod_objects``). So each pod's *contribution* to the totals
+Few pods change between two PodResources Lists (``pod_objects``). So each pod's contribution to the totals
 is cached while the pod is listed, and only changed pods are added or subtracted. An empty cache gives the
 same results.
 """
@@ -62,7 +62,7 @@ def contribution_of(pod: PodUse) -> Contribution:
 class ResourceState:
     """The devices of one resource, and the ids of those in use.
 
-    The *tally* counts the allocatable and the allocated devices of each NUMA node.
+    The tally counts the allocatable and the allocated devices of each NUMA node.
     """
 
     table: DeviceTable

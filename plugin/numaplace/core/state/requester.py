@@ -1,4 +1,4 @@
-"""The container for which the kubelet calls GetPreferredAllocation.
+"""Describes the container for which the kubelet calls GetPreferredAllocation, so that the devices suit it.
 
 The call names neither pod nor container. The daemon infers them (``NodeState.requester``), whereas the
 simulator knows them. Each field has a default for the case that nothing is known.

@@ -1,4 +1,4 @@
-"""Finds the *separated* pods, whose containers are on different NUMA nodes.
+"""Finds the separated pods, whose containers are on different NUMA nodes.
 
 Under the Topology Manager's scope ``container``, each container is placed separately. The first container
 raises the utilization score of its NUMA node, so the strategy ``least-allocated`` sends the second container

@@ -1,8 +1,8 @@
-"""The allocation state of one Kubernetes node at one moment, by resource and set of NUMA nodes.
+"""Tells the scores how much of each resource is in use on any set of NUMA nodes, at one moment.
 
 A device is in use if the response to the PodResources List call (the *List*) shows it. A device that
-numaplace has returned in an Allocate response is *granted*, and is in use even before a List shows it. A
-device that the kubelet names as available in a GetPreferredAllocation call is *offered*, and always counts as
+numaplace has returned in an Allocate response is granted, and is in use even before a List shows it. A
+device that the kubelet names as available in a GetPreferredAllocation call is offered, and always counts as
 free.
 
 Init containers are never listed (kubernetes/kubernetes#126765), so their devices are known only from grants.

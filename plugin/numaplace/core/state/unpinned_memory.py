@@ -2,7 +2,7 @@
 
 Linux takes a page from the NUMA node of the CPU that first touches it, and from another NUMA node once that
 one is full. For example, four caches with 2 CPUs and 25 GiB fit the CPUs of one NUMA node. If it has 64 GiB,
-36 GiB of their memory are *remote*. Steering avoids that (``core.steering.wanted``), and ``doctor`` and
+36 GiB of their memory are remote. Steering avoids that (``core.steering.wanted``), and ``doctor`` and
 ``simulate`` report what remains.
 
 The amounts are requests, of memory and of hugepages. Containers without exclusive CPUs run on all NUMA nodes,

@@ -1,6 +1,6 @@
 """Counts allocatable and allocated amounts by set of NUMA nodes, each given as a bit mask.
 
-The *units* of a resource, such as devices or CPUs, are grouped by their masks. A unit counts once for a mask
+The units of a resource, such as devices or CPUs, are grouped by their masks. A unit counts once for a mask
 if any of its NUMA nodes is in the mask, as in the kubelet's device manager (``generateDeviceTopologyHints``).
 So the cost of a query depends on the number of groups, not on the number of units.
 """

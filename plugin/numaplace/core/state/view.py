@@ -1,4 +1,4 @@
-"""An immutable view of the node's allocations and alignment policy, from which all reports are built.
+"""Gives all reports one immutable view of the node's allocations and alignment policy, so that they agree.
 
 The kubelet's PodResources API does not show the CPUs and memory that numaplace assigns through NRI.
 ``NodeView.with_nri`` is the only place that adds those assignments to the kubelet's data. ``with_claims``

@@ -1,4 +1,4 @@
-"""The resources of each NUMA node, as NodeResourceTopology zones report them to a scheduler.
+"""Computes the NodeResourceTopology zones, from which a scheduler learns what fits on each NUMA node.
 
 A scheduler requires one zone to satisfy a container's whole request. A device counts in the zone of its NUMA
 node. So do CPUs and memory, if the CPU or memory manager has the static policy. Without that policy, a

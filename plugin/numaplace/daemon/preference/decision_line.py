@@ -1,4 +1,4 @@
-"""The fields of the log event ``decision``: the request, the chosen devices, and the reasons."""
+"""Builds the log event ``decision``, from which an operator learns why a request got its devices."""
 
 from collections.abc import Mapping, Sequence
 

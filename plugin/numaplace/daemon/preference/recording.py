@@ -1,4 +1,4 @@
-"""Records each response to GetPreferredAllocation: in the node's state, the metrics and the log."""
+"""Records each response to GetPreferredAllocation in the node's state for later calls, and for operators."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,4 @@
-"""A GetPreferredAllocation call that the daemon is handling, and the resource that it is for.
-
-A *vendor plugin* is another device plugin, to which numaplace forwards the kubelet's calls.
-"""
+"""Describes a GetPreferredAllocation call and its resource, so that the decider needs no gRPC types."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass

@@ -1,6 +1,5 @@
-"""Makes a decision's calls to vendor plugins.
+"""Makes a decision's calls to vendor plugins, because the core does no I/O.
 
-A *vendor plugin* is another device plugin, such as NVIDIA's, to which numaplace forwards the kubelet's calls.
 The time of these calls does not count towards the decision's deadline, because the kubelet would also wait
 for them without numaplace.
 """

@@ -6,7 +6,7 @@ from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.placement.call import DeviceRequest, NodeFacts, Resource
-from numaplace.core.placement.decide import decide_leaders_first
+from numaplace.core.placement.decide import decide
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.settings import PlacementSettings
 from numaplace.core.state.requester import Requester
@@ -25,14 +25,14 @@ def test_a_resource_of_one_numa_node_does_not_undo_the_choice():
     resources = {name: Resource(index_devices(devices[name].values()), settings, name == GPU) for name in IDS}
     node = NodeFacts(view.topology, view.snapshot, {}, resources, lambda _: {})
     pod = Pod("uid", "default", "p", (Container("main", LIMITS, LIMITS),))
-    pending, advance, offers = dict(LIMITS), None, []
+    pending, saved, offers = dict(LIMITS), None, []
     for name in IDS:
         offered, size = frozenset(id_ for id_ in devices[name] if id_[0] == "0"), pending.pop(name)
         requester = Requester(pod=pod, container="main", pending=dict(pending), requested=frozenset(LIMITS))
-        steps = decide_leaders_first(DeviceRequest(name, offered, (), size, requester), node, advance)
+        steps = decide(DeviceRequest(name, offered, (), size, requester), node, saved)
         try:
             offers.append(sorted(next(steps).available))
             steps.send(offers[-1][-2:])
         except StopIteration as done:
-            advance = done.value.advance
+            saved = done.value.saved
     assert offers == [["0a", "0b", "0c"]]

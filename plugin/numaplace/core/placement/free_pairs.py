@@ -1,9 +1,10 @@
 """Keeps pairs of a free GPU and a free NIC intact when a container needs only GPUs, or only NICs.
 
-An *area* is a card, a PCIe switch or a root port. A free GPU and a free NIC form a *pair* in each area that
-contains both. The *partners* of GPUs are NICs, and the partners of NICs are GPUs. Taking a device *costs* a
-pair if it leaves the area with fewer free devices of its kind than free partners. For example, a switch has
-two free GPUs and one free NIC. The first GPU costs nothing, and the second costs the pair.
+A free GPU and a free NIC form a pair in each card, PCIe switch or root port that contains both, and so in up
+to three subtrees (``matching``). The partners of GPUs are NICs, and the partners of NICs are GPUs. Taking a
+device costs a pair if it leaves the subtree with fewer free devices of its kind than free partners. For
+example, a switch has two free GPUs and one free NIC. The first GPU costs nothing, and the second costs the
+pair.
 """
 
 from collections import Counter
@@ -22,15 +23,15 @@ The pair of a root port costs most, because GPUDirect RDMA is not used between d
 """
 
 
-class Sparing:
+class PairCosts:
     """Computes the costs of a resource's ``available`` devices while they are taken one by one.
 
     ``partners`` counts the free devices of the other kind at each site.
     """
 
     def __init__(self, available: Sites, partners: Sites) -> None:
-        self._partners = _by_area(partners)
-        self._left = _by_area(available)
+        self._partners = _by_subtree(partners)
+        self._left = _by_subtree(available)
 
     def cheapest(self, sites: Iterable[Site]) -> dict[Site, float]:
         """Return the sites with the lowest cost.
@@ -46,29 +47,29 @@ class Sparing:
         return self._cost(site, taken)[0]
 
     def take(self, site: Site, count: int) -> None:
-        for area in _areas(site):
-            self._left[area] -= count
+        for subtree in _subtrees(site):
+            self._left[subtree] -= count
 
     def _cost(self, site: Site, taken: int = 0) -> tuple[int, float]:
-        # A device costs a pair once its area has no more devices than free partners.
+        # A device costs a pair once its subtree has no more devices than free partners.
         cost, same_cost_count = 0, inf
-        for area in _areas(site):
-            if partners := self._partners.get(area):
-                surplus = self._left[area] - taken - partners
+        for subtree in _subtrees(site):
+            if partners := self._partners.get(subtree):
+                surplus = self._left[subtree] - taken - partners
                 if surplus > 0:
                     same_cost_count = min(same_cost_count, surplus)
                 else:
-                    cost += _COSTS[area[0]]
+                    cost += _COSTS[subtree[0]]
         return cost, same_cost_count
 
 
-def _areas(site: Site) -> Iterator[tuple[int, str]]:
-    return (area for area in enumerate(site[: GPUDIRECT + 1]) if area[1])
+def _subtrees(site: Site) -> Iterator[tuple[int, str]]:
+    return (subtree for subtree in enumerate(site[: GPUDIRECT + 1]) if subtree[1])
 
 
-def _by_area(sites: Sites) -> Counter[tuple[int, str]]:
+def _by_subtree(sites: Sites) -> Counter[tuple[int, str]]:
     found: Counter[tuple[int, str]] = Counter()
     for site, count in sites.items():
-        for area in _areas(site):
-            found[area] += count
+        for subtree in _subtrees(site):
+            found[subtree] += count
     return found

@@ -1,4 +1,4 @@
-"""Learns from running containers which resources are requested together, and calls them *companions*.
+"""Learns from running containers which resources are requested together.
 
 GetPreferredAllocation names only one resource. If a container requests a VF and a GPU, and the kubelet
 allocates the VF first, a NUMA node without a free GPU is a bad choice. Without the pod's spec, numaplace
@@ -22,22 +22,22 @@ DeviceCounts = tuple[tuple[ResourceName, int], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class CompanionLog:
+class RequestLog:
     """The device counts of the most recently admitted containers, the newest last."""
 
     requests: tuple[DeviceCounts, ...] = ()
     _noted: frozenset[PodKey] = field(default=frozenset(), repr=False)
 
-    def after_list(self, entries: Entries, complete: frozenset[PodKey]) -> CompanionLog:
+    def after_list(self, entries: Entries, complete: frozenset[PodKey]) -> RequestLog:
         """Record the containers of newly admitted pods. ``complete`` names all pods that were admitted."""
         new = complete - self._noted
         if not new and len(complete) == len(self._noted):
             return self
         done = (one for key in sorted(new) for pod in entries[key] for one in pod.containers)
         found = [request for one in done if (request := _device_counts(one))]
-        return CompanionLog((*self.requests, *found)[-REMEMBERED_CONTAINERS:], complete)
+        return RequestLog((*self.requests, *found)[-REMEMBERED_CONTAINERS:], complete)
 
-    def companions(self, resource: ResourceName, size: int) -> Mapping[ResourceName, int]:
+    def requested_with(self, resource: ResourceName, size: int) -> Mapping[ResourceName, int]:
         """Guess the other devices of a container that requests ``size`` devices of this resource.
 
         The guess comes from the recorded containers that had exactly this many devices of the resource. It
