@@ -84,6 +84,12 @@ def test_partitions_are_their_card(cards):
     ]
 
 
+@pytest.mark.parametrize(("driver", "names"), [(DRIVER, ["gpu-0"]), ("example.com", ["gpu-0", "gpu-admin"])])
+def test_the_entry_of_nvidias_driver_for_monitoring_is_no_gpu(cards, driver, names):
+    found = cards(resource_slice([entry("gpu-0", {PCI: ON_0}), entry("gpu-admin", {})], driver=driver))
+    assert sorted(name for _, name in found) == names
+
+
 def test_only_a_pools_newest_generation_counts_and_pools_may_repeat_names(cards):
     found = cards(
         resource_slice([entry("old", {})], name="1"),
