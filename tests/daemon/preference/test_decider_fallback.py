@@ -4,16 +4,16 @@ from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
+from attach_site import attach_site
 from daemon_site import GPU, until
 from numaplace.core.model.device import Device
 from personas import NVIDIA
-from relay_site import relay_site
 
 GPUS = [Device(f"GPU-{letter}", (0,)) for letter in "abcd"]
 
 
 @pytest.mark.parametrize(("failure", "reason"), [(ZeroDivisionError, "error"), (TimeoutError, "deadline")])
-async def test_the_vendors_choice_stands_if_it_is_valid(site, monkeypatch, failure, reason):
+async def test_the_vendors_choice_stands_if_it_is_valid(site, api, monkeypatch, failure, reason):
     monkeypatch.setattr("numaplace.core.placement.decide.choose_devices", Mock(side_effect=failure))
     offers = []
 
@@ -22,9 +22,9 @@ async def test_the_vendors_choice_stands_if_it_is_valid(site, monkeypatch, failu
         return ["GPU-b", "GPU-d"]
 
     vendor = replace(NVIDIA, prefer=prefer, start_seconds=0)
-    async with relay_site(site) as relay, relay.serving(vendor) as served:
-        await relay.vendor(vendor, devices=GPUS)
-        await relay.at_kubelet(GPU, len(GPUS))
+    async with attach_site(site, api) as node, node.serving() as served:
+        await node.vendor(vendor, GPUS)
+        await node.attached(GPU)
         first = await site.admit("first", {GPU: 2})
         # The plugin now names GPUs that are in use.
         second = await site.admit("second", {GPU: 1})
@@ -34,11 +34,11 @@ async def test_the_vendors_choice_stands_if_it_is_valid(site, monkeypatch, failu
     assert offers == [(4, 2), (2, 1)]
 
 
-async def test_numaplace_chooses_if_the_plugin_returns_an_error(site):
+async def test_numaplace_chooses_if_the_plugin_returns_an_error(site, api):
     vendor = replace(NVIDIA, start_seconds=0)
-    async with relay_site(site) as relay, relay.serving(vendor) as served:
-        plugin = await relay.vendor(vendor, devices=GPUS)
-        await relay.at_kubelet(GPU, len(GPUS))
+    async with attach_site(site, api) as node, node.serving() as served:
+        plugin = await node.vendor(vendor, GPUS)
+        await node.attached(GPU)
         plugin.service.lose("GPU-d")
         admission = await site.admit("p", {GPU: 2})
         [line] = await until(lambda: served.log.events("decision"))

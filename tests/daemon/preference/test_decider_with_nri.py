@@ -2,15 +2,15 @@
 
 from dataclasses import replace
 
+from attach_site import attach_site
 from daemon_site import GPU, MACHINE, build_site, pod
 from doubles.runtime import FakeRuntime
 from numaplace.core.model.device import Device
 from numaplace.demo.emulator import ContainerSpec
 from personas import NVIDIA
-from relay_site import relay_site
 
 
-async def test_the_plugin_may_choose_gpus_without_topology(root):
+async def test_the_plugin_may_choose_gpus_without_topology(root, api):
     site = build_site(root, machine=replace(MACHINE, static_cpus=False, static_memory=False))
     site.pods_api = True
     runtime = FakeRuntime(root / "nri.sock")
@@ -18,11 +18,11 @@ async def test_the_plugin_may_choose_gpus_without_topology(root):
     async with (
         site.kubelet,
         runtime.running(),
-        relay_site(site) as relay,
-        relay.serving(vendor, nri={"mode": "exclusive", "socket": str(runtime.socket)}),
+        attach_site(site, api) as node,
+        node.serving(nri={"mode": "exclusive", "socket": str(runtime.socket)}),
     ):
-        await relay.vendor(vendor, devices=[Device(f"GPU-{letter}") for letter in "abcd"])
-        await relay.at_kubelet(GPU, 4)
+        await node.vendor(vendor, [Device(f"GPU-{letter}") for letter in "abcd"])
+        await node.attached(GPU)
         await runtime.until_connected()
         main = ContainerSpec("main", {GPU: 2}, cpus=2, memory_bytes=1 << 30)
         admission = await site.kubelet.admit(pod("p", containers=(main,)))
