@@ -190,7 +190,7 @@ def test_a_file_that_cannot_be_read(name, tmp_path):
 
 def test_a_relay_directory_that_nothing_uses_is_warned_about(tmp_path):
     assert warnings(tmp_path, "relay: {directory: /x/y}") == (
-        f"{tmp_path}/c.yaml:1: relay.directory: has no effect: no resource has relay as its source, "
+        f"{tmp_path}/c.yaml:1: relay.directory: has no effect: no resource can be redirected, "
         "and relay.accept is empty",
     )
     assert warnings(tmp_path, "relay: {directory: /x/y, accept: [amd.com/*]}") == ()

@@ -22,6 +22,7 @@ class RelayRules:
     - ``directory`` is mounted into redirected plugins in place of the kubelet's directory. A redirected
       plugin can also keep its socket in ``kubelet_directory``. It then registers at a socket that numaplace
       serves in a subdirectory of ``kubelet_directory``.
+    - ``listens`` says whether plugins can register with numaplace. Attaching alone does not need that.
     - ``named`` are the resources that are configured with ``relay: {}``.
     - ``accept`` has name patterns for further resources that plugins may register with numaplace.
     - ``served`` are the resources that numaplace serves itself, without a vendor plugin.
@@ -34,6 +35,7 @@ class RelayRules:
     directory: Path
     kubelet_directory: Path
     procfs: Path
+    listens: bool
     named: frozenset[ResourceName] = frozenset()
     accept: tuple[str, ...] = ()
     served: frozenset[ResourceName] = frozenset()
@@ -41,11 +43,6 @@ class RelayRules:
     exclude: tuple[str, ...] = ()
     sockets: Mapping[ResourceName, str] = frozendict()
     own_topology: frozenset[ResourceName] = frozenset()
-
-    @property
-    def listens(self) -> bool:
-        """Whether plugins can register with numaplace."""
-        return bool(self.named or self.accept)
 
     @property
     def kubelet_registry(self) -> Path:
