@@ -2,7 +2,8 @@
 # 1. build an image (README.md) and put its name below,
 # 2. write your resources into the ConfigMap,
 # 3. adapt the volumes to your sources (see "Host paths" in docs/security.md),
-# 4. on nodes with SELinux, give the container a type (see "SELinux" there).
+# 4. on nodes with SELinux, give the container a type (see "SELinux" there),
+# 5. for kubelets before 1.31, remove recursiveReadOnly.
 # The daemon has no access to the API server, so it sends no Events. Restart its pods after you change the ConfigMap.
 apiVersion: v1
 kind: Namespace
@@ -84,14 +85,14 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/numaplace, readOnly: true}
             - {name: device-plugins, mountPath: /var/lib/kubelet/device-plugins}
-            - {name: pod-resources, mountPath: /var/lib/kubelet/pod-resources, readOnly: true}
-            - {name: pods-api, mountPath: /var/lib/kubelet/pods-api, readOnly: true}
-            - {name: sys, mountPath: /host/sys, readOnly: true}
-            - {name: dev, mountPath: /host/dev, readOnly: true}
-            - {name: proc, mountPath: /host/proc, readOnly: true}
+            - {name: pod-resources, mountPath: /var/lib/kubelet/pod-resources, readOnly: true, recursiveReadOnly: IfPossible}
+            - {name: pods-api, mountPath: /var/lib/kubelet/pods-api, readOnly: true, recursiveReadOnly: IfPossible}
+            - {name: sys, mountPath: /host/sys, readOnly: true, recursiveReadOnly: IfPossible}
+            - {name: dev, mountPath: /host/dev, readOnly: true, recursiveReadOnly: IfPossible}
+            - {name: proc, mountPath: /host/proc, readOnly: true, recursiveReadOnly: IfPossible}
             - {name: device-info, mountPath: /var/run/k8s.cni.cncf.io/devinfo/dp}
-            - {name: cdi-etc, mountPath: /etc/cdi, readOnly: true}
-            - {name: cdi-run, mountPath: /var/run/cdi, readOnly: true}
+            - {name: cdi-etc, mountPath: /etc/cdi, readOnly: true, recursiveReadOnly: IfPossible}
+            - {name: cdi-run, mountPath: /var/run/cdi, readOnly: true, recursiveReadOnly: IfPossible}
       volumes:
         - name: config
           configMap: {name: numaplace}
