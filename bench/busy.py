@@ -14,6 +14,8 @@ MAX_CPU_RATIO = 4.5
 """Beside a relay that only forwards bytes. A starved daemon's delay is proportional to its CPU time."""
 MAX_ADDED_MS = {"250m": 200.0}
 """For the request that ``doctor`` advises, beside plugins that never wait for a CPU."""
+V1_ADDED_MS = 1000.0
+"""For the daemon that raises its own weight. The other rows have the weights of cgroup v2."""
 
 
 def measure_busy() -> Iterator[Row]:
@@ -34,6 +36,10 @@ def measure_busy() -> Iterator[Row]:
             )
         elif kind == "weighted":
             yield Row(f"{name}: a pod's start, plugins with real weights", "ms", *values)
+        elif kind == "v1":
+            yield Row(
+                f"{name}: a pod's start with cgroup v1", "ms", *values, max_value=values[1] + V1_ADDED_MS
+            )
         else:
             ours, alone = values
             limit = alone + MAX_ADDED_MS[request] if request in MAX_ADDED_MS else None

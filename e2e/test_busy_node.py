@@ -5,12 +5,15 @@ import os
 import re
 import subprocess
 from collections import defaultdict
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from harness.busy_node import DEFAULT_MILLICORES, START_SECONDS, busy_node
-from harness.cpu_weights import DAEMON
+from harness.cpu_weights import DAEMON_POD, IS_V2
 from harness.daemon import COMMAND
 from harness.kubelet import kubelet_minor
+from numaplace.adapters.host.pod_shares import REPORTED_FROM_MINOR
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
 from numaplace.doctor.checks.daemon import LEAST_STARVED, STARVED_SHARE
 
@@ -24,10 +27,23 @@ MEASURED_SIZES = (1, 2, 2, 1, 1, 1)
 measurement = pytest.mark.skipif(not ROUNDS, reason="a measurement for `python -m bench --only busy`")
 
 
-@pytest.fixture(autouse=True)
-def _kubelet_allows_attaching(tools):
+@pytest.fixture
+def newer(tools):
     if kubelet_minor(tools.kubelet) < FALLS_BACK_FROM_MINOR:
         pytest.skip("this kubelet keeps one endpoint for a resource")
+    return tools
+
+
+@pytest.fixture
+def older(tools):
+    kubelet = Path(os.environ["NUMAPLACE_E2E_OLDER_KUBELET"])
+    if IS_V2 or kubelet_minor(kubelet) >= REPORTED_FROM_MINOR:
+        pytest.skip("needs cgroup v1, and a kubelet that does not report a pod's shares")
+    return replace(tools, kubelet=kubelet)
+
+
+def pod_ms(waves):
+    return 1000 * sum(one.seconds for one in waves) / sum(len(one.pods) for one in waves)
 
 
 def total(daemon, metric):
@@ -49,10 +65,10 @@ def doctor_warnings(daemon):
 
 
 @pytest.mark.timeout(300 + START_SECONDS)
-def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, report):
+def test_a_starved_daemon_places_pods_as_on_an_idle_node(newer, scratch, logs, report):
     sizes, busy_waves = (1, 2, 2, 1), 0
     with (
-        busy_node(tools, scratch, logs=logs, cores=CORES) as node,
+        busy_node(newer, scratch, logs=logs, cores=CORES) as node,
         node.daemon(saturated_start=SATURATED_START) as daemon,
     ):
         idle = node.wave(sizes, saturated=False)
@@ -70,7 +86,7 @@ def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, r
         assert daemon.terminate() == 0
         # A new request replaces the pod. That alone removes the finding, so the load is repeated.
         with node.daemon() as replacement:
-            node.weights.request(DAEMON, int(advised[1]))
+            node.weights.request(DAEMON_POD, int(advised[1]))
             for _ in range(busy_waves):
                 assert node.wave(sizes, saturated=True).pods == idle.pods
             assert doctor_warnings(replacement).keys() <= before.keys()
@@ -79,9 +95,29 @@ def test_a_starved_daemon_places_pods_as_on_an_idle_node(tools, scratch, logs, r
     )
 
 
+@pytest.mark.timeout(300 + START_SECONDS + 60 * ROUNDS)
+def test_figures_with_cgroup_v1_stay_within_a_second_of_the_twin(older, scratch, logs):
+    """The daemon starts with 2 shares, and loses its raised ones again, as at a reload of systemd."""
+    twin, ours = [], []
+    with busy_node(older, scratch, logs=logs, cores=CORES) as node:
+        node.wave(MEASURED_SIZES, saturated=False)  # The kubelet's first pods are slower.
+        twin.append(node.wave(MEASURED_SIZES, saturated=True))
+        with node.daemon(saturated_start=True, as_with_v1=True) as daemon:
+            idle = node.wave(MEASURED_SIZES, saturated=False)
+            assert all(len(one.numa_nodes) == 1 and one.paired for one in idle.pods)
+            for _ in range(max(1, ROUNDS)):
+                node.weights.request(DAEMON_POD, DEFAULT_MILLICORES)
+                ours.append(node.wave(MEASURED_SIZES, saturated=True))
+                assert ours[-1].pods == idle.pods
+            assert daemon.terminate() == 0
+        twin.append(node.wave(MEASURED_SIZES, saturated=True))
+    print(f"\nfigure v1_default: {pod_ms(ours):.1f} ms (alone {pod_ms(twin):.1f})")
+    assert pod_ms(ours) <= pod_ms(twin) + 1000
+
+
 @measurement
 @pytest.mark.timeout(300 + 240 * ROUNDS)
-def test_figures_of_starts(tools, scratch, logs):
+def test_figures_of_starts(newer, scratch, logs):
     """The twin and the requests alternate, because a machine's speed drifts by more than the daemon costs."""
     sizes, waves_of_round = MEASURED_SIZES, 2
     # The slow default comes last, so that the other runs within seconds of its twin.
@@ -92,7 +128,7 @@ def test_figures_of_starts(tools, scratch, logs):
     def saturated_waves():
         return [node.wave(sizes, saturated=True) for _ in range(waves_of_round)]
 
-    with busy_node(tools, scratch, logs=logs, cores=CORES) as node:
+    with busy_node(newer, scratch, logs=logs, cores=CORES) as node:
         node.wave(sizes, saturated=False)  # The kubelet's first pods are slower.
         for _ in range(ROUNDS):
             twin += saturated_waves()
@@ -101,14 +137,11 @@ def test_figures_of_starts(tools, scratch, logs):
             with node.daemon() as daemon:
                 idle = node.wave(sizes, saturated=False)
                 for name, request in requests.items():
-                    node.weights.request_as_with_v2(DAEMON, request)
+                    node.weights.request_as_with_v2(DAEMON_POD, request)
                     waves_with[name] += saturated_waves()
                 with node.real_plugin_weights():
                     weighted += saturated_waves()
                 assert daemon.terminate() == 0
-
-    def pod_ms(waves):
-        return 1000 * sum(one.seconds for one in waves) / (len(waves) * len(sizes))
 
     def misplaced_percent(waves):
         differs = [a != b for wave in waves for a, b in zip(wave.pods, idle.pods, strict=True)]
@@ -123,7 +156,7 @@ def test_figures_of_starts(tools, scratch, logs):
 
 @measurement
 @pytest.mark.timeout(300 + 120 * ROUNDS)
-def test_figures_of_cpu_time(tools, scratch, logs):
+def test_figures_of_cpu_time(newer, scratch, logs):
     """The daemon and the bare relay each have a node on the same core, and alternate after every wave.
 
     On a shared machine, the CPU time for the same wave changes by a third within seconds. Replacing the
@@ -135,13 +168,13 @@ def test_figures_of_cpu_time(tools, scratch, logs):
         return 1000 * sum(one.cpu_seconds for one in waves) / sum(len(one.pods) for one in waves)
 
     with (
-        busy_node(tools, scratch, logs=logs, cores=CORES) as node,
-        busy_node(tools, scratch, logs=logs, cores=CORES) as twin,
+        busy_node(newer, scratch, logs=logs, cores=CORES) as node,
+        busy_node(newer, scratch, logs=logs, cores=CORES) as twin,
     ):
         for _ in range(ROUNDS):
             with node.daemon() as daemon, twin.bare_relay():
                 for one in (node, twin):
-                    one.weights.request(DAEMON, 500)
+                    one.weights.request(DAEMON_POD, 500)
                     one.wave(MEASURED_SIZES, saturated=False)  # A process's first calls are slower.
                 for _ in range(waves_of_round):
                     with_daemon.append(node.wave(MEASURED_SIZES, saturated=True))

@@ -20,7 +20,7 @@ from numaplace.core.model.device import Device
 from harness import bare_relay
 from harness.apiserver import Cluster, fake_cluster
 from harness.backend import Tools
-from harness.cpu_weights import DAEMON, PLUGINS, SYSTEM, WeightedNode, millicores, weighted_node
+from harness.cpu_weights import DAEMON, DAEMON_POD, PLUGINS, SYSTEM, WeightedNode, millicores, weighted_node
 from harness.daemon import Daemon
 from harness.equipped import EquippedNode, equipped_node
 from harness.hardware import NVIDIA, VF, xe9680
@@ -39,6 +39,14 @@ START_SECONDS = 600
 _VENDORS = (personas.NVIDIA, personas.SRIOV)
 _VENDOR_MILLICORES = (0, 10)
 """The requests in NVIDIA's chart, and of the SR-IOV operator's plugin."""
+_WITH_CGROUPS = """
+from numaplace.__main__ import run
+from numaplace.adapters.host import pod_shares
+
+pod_shares.MOUNT = "/sys/fs/cgroup"
+raise SystemExit(run())
+"""
+"""The command, with the machine's cgroups in place of the chart's mount."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,8 +124,11 @@ class BusyNode:
                 self.weights.move(pid, SYSTEM)
 
     @contextlib.contextmanager
-    def daemon(self, *, saturated_start: bool = False) -> Iterator[Daemon]:
-        """Run the daemon with the chart's deadline, and from its start on with its weight under cgroup v2."""
+    def daemon(self, *, saturated_start: bool = False, as_with_v1: bool = False) -> Iterator[Daemon]:
+        """Run the daemon with the chart's deadline, and from its start on with its weight under cgroup v2.
+
+        With ``as_with_v1``, it starts with its weight under cgroup v1, and may change that.
+        """
         settings = {
             "resources": [],
             "relay": {"attach": True},
@@ -126,6 +137,9 @@ class BusyNode:
         }
         config = self.site.configuration("least-allocated", pods_api=True) | self.cluster.config | settings
         daemon = Daemon(self.site.node.folder / unique("daemon"), config, env=self.cluster.env)
+        command = [sys.executable, "-c", _WITH_CGROUPS] if as_with_v1 else daemon.command
+        daemon.command = [*self.weights.entering(DAEMON), *command]
+        request = self.weights.request if as_with_v1 else self.weights.request_as_with_v2
 
         def is_ready() -> bool:
             assert daemon.alive, daemon.tail()
@@ -138,10 +152,9 @@ class BusyNode:
 
         with self.site.logs.watching("numaplace", daemon.log):
             try:
-                self.weights.request_as_with_v2(DAEMON, DEFAULT_MILLICORES)
+                request(DAEMON_POD, DEFAULT_MILLICORES)
                 with self.weights.saturated() if saturated_start else contextlib.nullcontext():
                     daemon.start()
-                    self.weights.move(daemon.pid, DAEMON)
                     until(
                         is_ready,
                         "numaplace to attach and to locate the devices",

@@ -3,9 +3,12 @@
     the node
     ├── system        the kubelet; the default weight, as system.slice has
     └── kubepods      1024 shares for each core
-        ├── job-N     a Guaranteed pod for each core: 1024 shares, and a busy loop
-        ├── plugin-N  the pod of a vendor's plugin, if that is not in system
-        └── burstable the sum of its pods' requests. The daemon is the only one, which is its worst case
+        ├── besteffort     2 shares; NVIDIA's plugin, if that is not in system
+        └── burstable      the sum of its pods' requests
+            ├── job-N      a pod for each core: 1024 shares, and a busy loop
+            ├── plugin     the SR-IOV plugin, if that is not in system
+            └── podUID     the daemon's pod
+                └── numaplace
 
 Other programs on the machine compete with the whole node, so they do not change the proportions within it.
 """
@@ -25,8 +28,10 @@ _ROOT = _MOUNT if IS_V2 else _MOUNT / "cpu"
 _NODE_WEIGHT = 8
 """The node's weight on each of its cores, in ordinary processes. This pushes other tests to other cores."""
 
-SYSTEM, DAEMON = "system", "kubepods/burstable"
-PLUGINS = ("kubepods/plugin-0", "kubepods/plugin-1")
+SYSTEM, _BURSTABLE = "system", "kubepods/burstable"
+DAEMON_POD = f"{_BURSTABLE}/pod00000000-0000-4000-8000-000000000000"
+DAEMON = f"{DAEMON_POD}/numaplace"
+PLUGINS = ("kubepods/besteffort", f"{_BURSTABLE}/plugin")
 
 
 def millicores(quantity: object) -> int:
@@ -63,6 +68,11 @@ class WeightedNode:
                 for child in (thread / "children").read_text().split():
                     self.move(int(child), group)
 
+    def entering(self, group: str) -> list[str]:
+        """Return the prefix of a command that is in a group from its start."""
+        script, procs = 'echo $$ >"$0" && exec "$@"', self._directory / group / "cgroup.procs"
+        return ["taskset", "--cpu-list", ",".join(map(str, self._cores)), "sh", "-c", script, str(procs)]
+
     def request(self, group: str, request_millicores: int) -> None:
         name, convert = ("cpu.weight", weight) if IS_V2 else ("cpu.shares", shares)
         (self._directory / group / name).write_text(str(convert(request_millicores)))
@@ -92,7 +102,7 @@ class WeightedNode:
 
 
 def _job(core: int) -> str:
-    return f"kubepods/job-{core}"
+    return f"{_BURSTABLE}/job-{core}"
 
 
 @contextlib.contextmanager
@@ -100,7 +110,7 @@ def weighted_node(cores: Collection[int]) -> Iterator[WeightedNode]:
     """Create the cgroups, and remove them after the block. Their processes must have been killed by then."""
     directory = _ROOT / unique(f"numaplace-e2e-{os.getpid()}")
     with contextlib.ExitStack() as stack:
-        for group in ("", SYSTEM, "kubepods", DAEMON, *PLUGINS, *map(_job, cores)):
+        for group in ("", SYSTEM, "kubepods", _BURSTABLE, DAEMON_POD, DAEMON, *PLUGINS, *map(_job, cores)):
             path = directory / group
             if IS_V2:
                 (path.parent / "cgroup.subtree_control").write_text("+cpu")
@@ -109,7 +119,8 @@ def weighted_node(cores: Collection[int]) -> Iterator[WeightedNode]:
         own = directory / ("cpu.weight" if IS_V2 else "cpu.shares")
         own.write_text(str(int(own.read_text()) * _NODE_WEIGHT * len(cores)))
         node = WeightedNode(directory, cores)
-        node.request("kubepods", 1000 * len(cores))
+        for group in ("kubepods", _BURSTABLE):
+            node.request(group, 1000 * len(cores))
         for core in cores:
             node.request(_job(core), 1000)
         yield node
