@@ -87,7 +87,7 @@ def test_frozen_replicas_stop_no_scheduling(gated: GatedCluster) -> None:
             for number in range(FROZEN):
                 pool.submit(gated.create, f"frozen-{number}", {})
             gated.wait(bound, f"{FROZEN} pods to be bound")
-        assert "did not reach the binding gate" in gated.doctor()
+        assert "gate-timeout" in gated.doctor()
     print(f"the longest request of the controller manager: {longest:.2f} s")
     assert longest < WEBHOOK_SECONDS
 

@@ -55,8 +55,8 @@ def _assert_recovered(cluster: GatedCluster) -> None:
 @pytest.mark.parametrize("target", ["one replica", "both replicas", "the daemon"])
 def test_dropped_packets(gated: GatedCluster, target: str) -> None:
     match, finding = {
-        "one replica": (("--destination", REPLICAS[0]), "did not reach the binding gate"),
-        "both replicas": (("--destination", ",".join(REPLICAS)), "did not reach the binding gate"),
+        "one replica": (("--destination", REPLICAS[0]), "gate-timeout"),
+        "both replicas": (("--destination", ",".join(REPLICAS)), "gate-timeout"),
         "the daemon": (("--dport", str(gated.workers[0].daemon.port)), "cannot use the daemon of node n1"),
     }[target]
     with gated.dropping(*match):
