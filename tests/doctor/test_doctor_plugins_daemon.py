@@ -23,6 +23,7 @@ from numaplace.core.model.names import ResourceName
 from numaplace.demo.emulator import Faults
 from numaplace.doctor.checks.cluster import CONNECTED
 from numaplace.doctor.checks.table import examine
+from numaplace.doctor.cpu_shares import SharesFact
 from numaplace.doctor.facts import DaemonFact, LimitsFact, Sample
 from numaplace.doctor.findings import Level
 from numaplace.metrics.metrics import Metrics
@@ -331,6 +332,18 @@ async def test_a_fault_that_a_slow_moment_can_cause_must_repeat(running, kind, r
         incidents = Incidents((Incident(kind, reason, VF, count),) if count else ())
         seen = DaemonFact("http://127.0.0.1:1", 200, "ready", scraped(), incidents=incidents)
         assert [one.code for one in Report(examine(replace(facts, daemon=seen))).worse_than_ok()] == expected
+
+
+async def test_a_starved_daemon_on_cgroup_v1_is_told_what_its_pod_lacks(running):
+    samples = scraped(numaplace_starved_decisions_total=3)
+    seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples, timed_out=frozenset({"/state"}))
+    facts = replace(await running.facts(), daemon=seen, kubelet_program="v1.34.3")
+    unmounted = SharesFact("/kubepods/burstable/pod1", of_pod=2, of_class=1024)
+    for shares in (None, unmounted):
+        report = Report(examine(replace(facts, shares=shares)))
+        for code in ("cpu-starved", "endpoints-slow"):
+            found = report.warning("daemon", code)
+            assert ("cgroup v1" in found.detail, "extraVolumeMounts" in found.advice) == (bool(shares),) * 2
 
 
 async def test_a_daemon_that_waits_or_has_no_locks(running: Patient) -> None:
