@@ -15,7 +15,7 @@ from harness.daemon import COMMAND
 from harness.kubelet import kubelet_minor
 from numaplace.adapters.host.pod_shares import REPORTED_FROM_MINOR
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR
-from numaplace.doctor.checks.daemon import LEAST_STARVED, STARVED_SHARE
+from numaplace.metrics.incidents import REPEATED
 
 ROUNDS = int(os.environ.get("NUMAPLACE_E2E_BUSY_ROUNDS", "0"))
 SATURATED_START = os.environ.get("NUMAPLACE_E2E_BUSY_START") == "1"
@@ -51,9 +51,9 @@ def total(daemon, metric):
 
 
 def has_waited_often(daemon):
-    starved, decisions = (total(daemon, f"numaplace_{name}decisions_total") for name in ("starved_", ""))
-    print(f"{starved:.0f} of {decisions:.0f} decisions were starved")
-    return starved >= max(LEAST_STARVED, decisions * STARVED_SHARE)
+    starved = sum(one["count"] for one in daemon.page("/incidents")["incidents"] if one["kind"] == "starved")
+    print(f"{starved} recent decisions were starved")
+    return starved >= REPEATED
 
 
 def doctor_warnings(daemon):

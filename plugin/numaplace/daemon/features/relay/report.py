@@ -11,6 +11,7 @@ from pathlib import Path
 from numaplace.core.model.names import ResourceName
 from numaplace.daemon.features.relay.memory import Recalled
 from numaplace.daemon.features.relay.vendor import Vendor
+from numaplace.metrics.incidents import Episode
 from numaplace.metrics.labels import VendorRegistrationResult
 from numaplace.metrics.metrics import Metrics
 from numaplace.util.errors import PeerError, cut
@@ -70,18 +71,21 @@ class RelayReport:
         self._clock = clock
         self._logs: OrderedDict[tuple[str, VendorProblem], ProblemLog] = OrderedDict()
         self._current: dict[tuple[str, VendorProblem], str] = {}
+        self._failed_choices: dict[str, Episode[None]] = {}
         self._lines = TokenBucket(rate_per_second=LINES_PER_SECOND, burst=LINES_AT_ONCE, now_seconds=clock())
 
     @property
     def troubles(self) -> Iterator[tuple[str, VendorProblem, str]]:
         """The current problems, each as resource, kind and detail.
 
-        A hang is omitted, because the resource's state already shows it.
+        A hang is omitted, because the resource's state already shows it. So is an old failure of a choice,
+        because the plugin may not be asked again for months.
         """
         return (
             (resource, trouble, detail)
             for (resource, trouble), detail in self._current.items()
             if trouble is not VendorProblem.HANGS
+            and (trouble not in _CHOICE or self._failed_choices[resource].in_a_row)
         )
 
     def trouble(self, resource: str, trouble: VendorProblem, detail: str = "", *, endpoint: str = "") -> None:
@@ -249,6 +253,7 @@ class RelayReport:
             raise
         for trouble in _CHOICE:
             self.over(resource, trouble)
+        self._failed_choices.pop(resource[:MAX_NAME], None)
         return choice
 
     def _choice_failed(self, resource: ResourceName, endpoint: str, error: PeerError) -> None:
@@ -259,6 +264,7 @@ class RelayReport:
             f"{cut(str(error), MAX_ERROR)}. Pods get devices without the plugin's preference, such as linked "
             "GPUs. Check the plugin's log, its CPU limit and the driver, then restart the plugin"
         )
+        self._failed_choices.setdefault(resource[:MAX_NAME], Episode(self._clock)).failed(None)
         self.trouble(resource, trouble, detail, endpoint=endpoint)
 
     def list_refused(self, resource: ResourceName, reason: str) -> None:
@@ -277,6 +283,7 @@ class RelayReport:
             self.over(resource, VendorProblem.LIST_REPAIRED)
 
     def forget(self, resource: ResourceName) -> None:
+        self._failed_choices.pop(resource, None)
         for key in [key for key in self._logs if key[0] == resource]:
             del self._logs[key]
             self._current.pop(key, None)
