@@ -135,7 +135,7 @@ async def test_pods_get_events_that_say_where_and_why(site: Site, api: FakeApiSe
     found = {event["involvedObject"]["name"]: event for event in api.events.values()}
     assert {event["involvedObject"]["uid"] for event in found.values()} == {"uid-p0", "uid-p1", "uid-p2"}
     assert {event["reason"] for event in found.values()} == {"NUMAPlaced"}
-    assert "on NUMA 1. intel.com/vf: spread: NUMA 1 scores 1, NUMA 0 12" in found["p1"]["message"]
+    assert "on NUMA 1. intel.com/vf: spread: NUMA 1 scores 1, NUMA 0 scores 12" in found["p1"]["message"]
     assert found["p1"]["message"].endswith("without scores it would be NUMA 0")
 
 

@@ -1,7 +1,9 @@
 """The daemon learns of a failed pod from the API server, and its retry gets other devices."""
 
 import json
+import re
 from dataclasses import replace
+from datetime import UTC, datetime
 
 import pytest
 from cluster_site import NODE, connected, created, env_of, known, settled
@@ -36,10 +38,10 @@ async def end(site, api, served, name, status, **metadata):
     await until(lambda: not served.knows(name))
 
 
-async def placed_event(api, name):
+async def placed_event(api, name, reason="NUMAPlaced"):
     def found():
         events = map(str, [*api.events.values()])
-        return next((one for one in events if f"uid-{name}" in one and "NUMAPlaced" in one), "")
+        return next((one for one in events if f"uid-{name}" in one and reason in one), "")
 
     return await until(found)
 
@@ -80,6 +82,8 @@ async def test_only_the_job_that_has_failed_twice_is_split(site, api):
             api.put({"metadata": metadata, "spec": {"nodeName": NODE, "containers": containers}})
             await known(served, name)
             found = site.nodes_of(await site.admit(name, {GPU: 2}))
+            await settled(served)
+            await placed_event(api, name, "NUMA")
             await end(site, api, served, name, status)
             return found
 
@@ -88,6 +92,30 @@ async def test_only_the_job_that_has_failed_twice_is_split(site, api):
         assert [await numa_nodes(name, "train", FAILED) for name in "ab"] == [{0}, {0}]
         assert await numa_nodes("c", "other", FAILED) == {0}
         assert await numa_nodes("d", "train", FAILED) == {0, 1}
+        await placed_event(api, "d", "NUMADevicesAvoided")
+    [event] = [one for one in api.events.values() if one["reason"] == "NUMADevicesAvoided"]
+    assert event["type"] == "Warning"
+    assert "failed 2 times in a row on this node (a, b). It avoids these GPUs or ports" in event["message"]
+
+
+async def test_a_new_pod_gets_the_best_devices_from_the_time_that_the_warning_names(site, api):
+    async with connected(site, api, **PACK) as served:
+        for name, gpus in (("two", 2), ("three", 3)):
+            await start(site, api, served, name, {GPU: gpus})
+        for pause_seconds in (200, 100):
+            await start(site, api, served, "bare", {GPU: 2})
+            await end(site, api, served, "bare", FAILED)
+            served.clock.skip(pause_seconds)
+        assert site.nodes_of(await start(site, api, served, "bare", {GPU: 2})) == {0, 1}
+        await settled(served)
+        event = await placed_event(api, "bare", "NUMADevicesAvoided")
+        assert re.search(r"\(bare\)\. It avoids .* had: 0000:\w\w:00\.0\. ", event)
+        named = datetime.fromisoformat(re.search(r"again from (.{19}) UTC", event)[1]).replace(tzinfo=UTC)
+        left_seconds = (named - datetime.now(UTC)).total_seconds()
+        assert DOUBT_SECONDS - 400 < left_seconds <= DOUBT_SECONDS - 299
+        await end(site, api, served, "bare", {"phase": "Running"})
+        served.clock.skip(DOUBT_SECONDS - 300)
+        assert site.nodes_of(await start(site, api, served, "bare", {GPU: 2})) == {0}
 
 
 async def test_a_failure_during_a_break_of_the_watch_counts(site, api):

@@ -104,7 +104,7 @@ def printed() -> str:
 
 def test_only_requested_resources_are_scored_as_in_an_installation(runs: dict[Any, Any]) -> None:
     """Without pod specs, the GPUs in use on NUMA node 1 would draw the VFs to its empty NIC."""
-    assert runs["most-allocated", ""]["firewall"]["why"] == {VF: "pack: NUMA 0 scores 37, NUMA 1 1"}
+    assert runs["most-allocated", ""]["firewall"]["why"] == {VF: "pack: NUMA 0 scores 37, NUMA 1 scores 1"}
 
 
 def test_it_draws_each_goal_and_concludes(printed: str) -> None:
@@ -159,7 +159,7 @@ def test_verbose_begins_with_one_decision(verbose: list[list[str]], runs: dict[A
 
 def test_verbose_adds_the_reasons(verbose: list[list[str]]) -> None:
     [pack] = (lines for lines in verbose if lines[0] == "pack")
-    assert "firewall 2 sriov_vf 0 pack: NUMA 0 scores 37, NUMA 1 1" in pack
+    assert "firewall 2 sriov_vf 0 pack: NUMA 0 scores 37, NUMA 1 scores 1" in pack
 
 
 @pytest.mark.parametrize(

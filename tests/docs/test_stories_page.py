@@ -60,7 +60,7 @@ def test_fewer_weights_miss_the_story(number: int, weights: str) -> None:
 
 @pytest.mark.parametrize(
     ("number", "scores"),
-    [(4, "pack: NUMA 1 scores 66, NUMA 0 31"), (5, "spread: NUMA 1 scores 25, NUMA 0 75")],
+    [(4, "pack: NUMA 1 scores 66, NUMA 0 scores 31"), (5, "spread: NUMA 1 scores 25, NUMA 0 scores 75")],
 )
 def test_a_worked_example_gives_the_keps_scores_as_its_only_reason(number: int, scores: str) -> None:
     out = io.StringIO()

@@ -55,19 +55,19 @@ def rows(text):
         (
             (3, 1),
             "spread",
-            "steered: NUMA 1 instead of NUMA 0 (spread: NUMA 1 scores 25, NUMA 0 75)",
+            "steered: NUMA 1 instead of NUMA 0 (spread: NUMA 1 scores 25, NUMA 0 scores 75)",
         ),
         (
             (1, 2, 3),
             "pack",
-            "steered: NUMA 2 instead of NUMA 0 (pack: NUMA 2 scores 75, NUMA 0 25)",
+            "steered: NUMA 2 instead of NUMA 0 (pack: NUMA 2 scores 75, NUMA 0 scores 25)",
         ),
         (
             (4, 2, 0),
             "spread",
-            "steered: NUMA 2 instead of NUMA 1 (spread: NUMA 2 scores 1, NUMA 1 50)",
+            "steered: NUMA 2 instead of NUMA 1 (spread: NUMA 2 scores 1, NUMA 1 scores 50)",
         ),
-        ((1, 3, 2), "spread", "no steering needed (spread: NUMA 0 scores 25, NUMA 2 50)"),
+        ((1, 3, 2), "spread", "no steering needed (spread: NUMA 0 scores 25, NUMA 2 scores 50)"),
         ((2, 2), "pack", "no steering needed (pack: NUMA 0 ties with NUMA 1 at the score 50)"),
         ((4, 1), "pack", "no steering needed (only NUMA 1 can align the request)"),
     ],
@@ -84,7 +84,7 @@ def test_withheld_devices_are_scored_with_their_true_topology(run, placement):
     text = run("explain", document)
     assert rows(text) == {"0": ("75", "loses: score"), "1": ("25", "chosen")}
     assert f"withholds NUMA 0 from the hints of {VF}; the kubelet takes NUMA 1." in text
-    assert reasons(text) == ["steered: NUMA 1 instead of NUMA 0 (spread: NUMA 1 scores 25, NUMA 0 75)"]
+    assert reasons(text) == ["steered: NUMA 1 instead of NUMA 0 (spread: NUMA 1 scores 25, NUMA 0 scores 75)"]
 
 
 @pytest.mark.parametrize(("policy", "scope"), combinations_of(POLICIES, ["container", "pod"]))
@@ -164,7 +164,7 @@ def test_the_verdict_credits_the_ids_only_with_a_tie(run, used, weights, verdict
     assert verdict in run("explain", document)
 
 
-MISSED = "; spread prefers NUMA 1 (NUMA 1 scores 25, NUMA 0 75)"
+MISSED = "; spread prefers NUMA 1 (NUMA 1 scores 25, NUMA 0 scores 75)"
 
 
 @pytest.mark.parametrize(
@@ -209,7 +209,7 @@ def test_a_pods_own_strategy_is_named(run):
     pod = {"containers": [ONE_VF], "annotations": {"numaplace.io/strategy": "most-allocated"}}
     document = with_vfs_in_use((1, 3), pod, placement={"goal": "spread", "podOverrides": ["strategy"]})
     assert reasons(run("simulate", document)) == [
-        "steered: NUMA 1 instead of NUMA 0 (pack: NUMA 1 scores 75, NUMA 0 25)"
+        "steered: NUMA 1 instead of NUMA 0 (pack: NUMA 1 scores 75, NUMA 0 scores 25)"
     ]
 
 

@@ -365,9 +365,9 @@ def test_without_a_snapshot_the_structural_rule_decides():
         (
             "most-allocated",
             1,
-            "pack: NUMA 1 scores 66, NUMA 0 31; without scores it would be NUMA 0",
+            "pack: NUMA 1 scores 66, NUMA 0 scores 31; without scores it would be NUMA 0",
         ),
-        ("least-allocated", 1, "spread: NUMA 0 scores 31, NUMA 1 66"),
+        ("least-allocated", 1, "spread: NUMA 0 scores 31, NUMA 1 scores 66"),
         ("none", 1, "lowest id: NUMA 0"),
         ("most-allocated", 3, "only NUMA 0 can hold the request"),
         ("most-allocated", 4, "it took the last free devices"),

@@ -21,6 +21,7 @@ from numaplace.core.state.attribution import Specs
 from numaplace.core.state.doubts import DOUBT_SECONDS
 from numaplace.core.state.node_state import NodeState
 from numaplace.core.state.view import NodeView
+from servers import XE9680
 
 TWO_BY_FOUR = ["G G G G", "G G G G"]
 PAIRED = ["(GN) (GN)", "(GN) (GN)"]
@@ -430,6 +431,67 @@ def test_failures_before_a_success_do_not_prolong_a_later_row():
         pod, _ = node.start("sweep", VF, offered=vf)
         node.end(pod.name, failed=failed, workload=pod.workload)
     assert [node.start("sweep", VF, **BESIDE_G0)[1][:2] == "N0" for _ in range(4)] == [False] * 3 + [True]
+
+
+class PortNode(Node):
+    """Each port has eight VFs, and a Job holds all GPUs. ``others`` are the VFs of a neighbour."""
+
+    def __init__(self, layout, *, others=""):
+        super().__init__(layout, used=others, vfs=8)
+        self.gpus = {"allocated": {GPU: frozenset(self.devices[GPU])}, "allocated_mask": 0b11}
+
+    def ports(self, size, *, broken):
+        """Return each attempt's VFs by port, up to the first attempt that runs."""
+        attempts = self.run("train", VF, size, broken=tuple(f"{one}." for one in broken.split()), **self.gpus)
+        return [Counter(one.partition(".")[0] for one in ids.split()) for ids in attempts]
+
+
+DUAL_PORTS = ["(GGNn) (GGNn)"] * 2
+
+
+@pytest.mark.parametrize("others", ["", "N4.0 N5.0 N6.0"], ids=["alone", "beside a neighbour"])
+def test_a_job_that_crashes_twice_spreads_evenly_over_half_of_the_ports(others):
+    node = PortNode(XE9680, others=others)
+    for _ in range(2):
+        assert len({one[:2] for one in node.fails("train", VF, 8, **node.gpus).split()}) == 8
+        assert not node.placement.worse_for
+    assert node.ports(8, broken="") == [dict.fromkeys(("N4", "N5", "N6", "N7"), 2)]
+    assert [one.name for one in node.placement.worse_for] == ["N0", "N1", "N2", "N3"]
+
+
+def test_vfs_do_not_crowd_onto_the_last_port_of_their_numa_node():
+    node = PortNode(XE9680)
+    node.gpus["allocated"] = {GPU: frozenset(f"G{n}" for n in range(3, 8))}
+    assert [max(one.values()) for one in node.ports(5, broken="N3")] == [1, 1, 2]
+
+
+@pytest.mark.parametrize("layout", [XE9680, DUAL_PORTS], ids=["single ports", "dual ports"])
+@pytest.mark.parametrize("broken", [f"N{n}" for n in range(8)] + [f"N{n} N{n + 1}" for n in range(0, 8, 2)])
+def test_a_whole_node_job_leaves_a_broken_port_or_card_by_its_fourth_attempt(layout, broken):
+    attempts = PortNode(layout).ports(8, broken=broken)
+    assert len(attempts) <= 4
+    assert max(count for one in attempts for count in one.values()) <= 2
+
+
+@pytest.mark.parametrize("broken", ["N0 N1", "N2 N3", "N4 N5"])
+def test_a_job_leaves_a_dead_card_where_half_of_the_ports_would_divide_it(broken):
+    assert len(PortNode(["(GGNn) (GGNn)", "(GGNn)"]).ports(6, broken=broken)) <= 5
+
+
+def test_a_retry_that_loses_nothing_is_not_reported_as_worse():
+    node = Node(["(GNN)"])
+    for _ in range(2):
+        node.fails("train", VF, offered="N0.0")
+    assert node.start("train", VF, **BESIDE_G0)[1][:2] == "N1"
+    assert not node.placement.worse_for
+
+
+def test_gpus_that_are_planned_in_the_call_for_a_vf_report_their_price_there():
+    node = Node(["(GN) (GN) (GN)"] * 2, used="G0 G3 G4")
+    for _ in range(2):
+        assert node.fails("train", size=2) == "G1 G2"
+    node.start("train", VF, 2, pending={GPU: 2})
+    assert len(node.placement.worse_for) == 1
 
 
 def test_a_bond_keeps_its_two_ports_after_any_number_of_failures():

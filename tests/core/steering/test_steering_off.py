@@ -87,7 +87,7 @@ def test_a_decision_in_words():
     assert list(decision_lines(step.decision)) == [
         "example.com/gpu: topology of free devices withheld on NUMA 0",
         "{cpu: 2, example.com/gpu: 1, memory: 1Gi}: NUMA 1 "
-        "(without steering NUMA 0; NUMA 1 scores 1, NUMA 0 18)",
+        "(without steering NUMA 0; NUMA 1 scores 1, NUMA 0 scores 18)",
     ]
 
 

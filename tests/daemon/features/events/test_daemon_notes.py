@@ -79,7 +79,7 @@ def test_where_and_why_and_what_it_would_have_been() -> None:
     assert (note.reason, note.warning, note.container) == ("NUMAPlaced", False, "main")
     assert note.message == (
         "Container main: 1 intel.com/vf (vf-4) on NUMA 1. intel.com/vf: spread: NUMA 1 scores 1, "
-        "NUMA 0 25; without scores it would be NUMA 0"
+        "NUMA 0 scores 25; without scores it would be NUMA 0"
     )
 
 
@@ -228,5 +228,5 @@ def test_what_steering_changed_comes_before_what_was_left_to_choose() -> None:
         splits=(),
     )
     assert note.message.endswith(
-        "intel.com/vf: steered: NUMA 1 instead of NUMA 0 (spread: NUMA 1 scores 12, NUMA 0 37)"
+        "intel.com/vf: steered: NUMA 1 instead of NUMA 0 (spread: NUMA 1 scores 12, NUMA 0 scores 37)"
     )

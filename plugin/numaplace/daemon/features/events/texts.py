@@ -6,6 +6,7 @@ strategy prefers (``core.steering``).
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 
 from numaplace.adapters.apiserver.events import Note
 from numaplace.core.explain.split import split_text
@@ -18,6 +19,7 @@ from numaplace.core.model.text import listed
 from numaplace.core.placement.pairs import Pair
 from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.text import FAILED_POD, LEFT_OUT, numa_text, pairs_text, why
+from numaplace.core.state.doubts import FailedTwice
 from numaplace.core.state.misaligned import Misaligned
 from numaplace.core.state.snapshot import Snapshot
 from numaplace.core.state.view import NodeView
@@ -27,7 +29,7 @@ from numaplace.core.topology_manager.pod_overrides import for_pod
 from numaplace.util.recent import Recent
 
 PLACED, SPLIT, IGNORED = "NUMAPlaced", "NUMASplit", "NUMAOverrideIgnored"
-NOT_PLACED = "NUMANotPlaced"
+NOT_PLACED, AVOIDED = "NUMANotPlaced", "NUMADevicesAvoided"
 MAX_ANSWERS = 512
 REMEMBERED_SECONDS = 300.0
 """How long a response to GetPreferredAllocation is kept.
@@ -46,17 +48,17 @@ class Answers:
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
-        self._clock = clock
+        self.clock = clock
         self._placements = Recent[tuple[ResourceName, frozenset[DeviceId]], tuple[float, Placement]](
             limit=MAX_ANSWERS
         )
 
     def note(self, resource: ResourceName, placement: Placement) -> None:
-        self._placements.put((resource, frozenset(placement.ids)), (self._clock(), placement))
+        self._placements.put((resource, frozenset(placement.ids)), (self.clock(), placement))
 
     def take(self, resource: ResourceName, ids: Collection[DeviceId]) -> Placement | None:
         at, placement = self._placements.pop((resource, frozenset(ids)), (0.0, None))
-        return placement if self._clock() - at < REMEMBERED_SECONDS else None
+        return placement if self.clock() - at < REMEMBERED_SECONDS else None
 
 
 Steered = Callable[[ResourceName, Collection[DeviceId], int], str]
@@ -92,6 +94,8 @@ def notes_of(
     - It has any devices and is *split*: it spans more NUMA nodes than it needs. The Event is a warning.
     - It has devices of a resource in ``not_chosen``. numaplace should have chosen those devices but did not,
       and ``not_chosen`` gives the reason. The Event is a warning.
+
+    A container that got worse devices because of its workload's failures gets a further warning.
     """
     ours = set(ours).difference(not_chosen)
     by_container = {split.container.name: split for split in splits}
@@ -106,9 +110,10 @@ def notes_of(
         }
         if not (own or missed or (split and blocks)):
             continue
+        placements = {block.resource: answers.take(block.resource, block.ids) for block in own}
         sentences = [
             ", ".join(_location_text(block, snapshot) for block in blocks),
-            *_reasons(own, pairs_of(container), snapshot, answers=answers, steered=steered),
+            *_reasons(own, pairs_of(container), snapshot, placements=placements, steered=steered),
         ]
         # A long message is cut at its end, so a warning's cause and advice go before the devices' ids.
         reason = PLACED
@@ -120,7 +125,7 @@ def notes_of(
             extent = f"on {width(split.mask)} NUMA nodes, but needs only {split.needed}"
             cause = split_text(split, snapshot, ours=ours, claimed=claimed, view=view)
             sentences = [extent, cause, *[DELETION_PRICE] * (not spec.comes_back), *sentences]
-        yield Note(
+        note = Note(
             namespace=use.namespace,
             pod=use.name,
             uid=spec.uid,
@@ -130,6 +135,13 @@ def notes_of(
             identity=" ".join(sorted(f"{block.resource}/{one}" for block in blocks for one in block.ids)),
             warning=reason != PLACED,
         )
+        yield note
+        # A vendor's plugin may have insisted on the devices that numaplace has left out.
+        held = {one for block in blocks for one in block.ids}
+        worse_for = (one for placement in placements.values() if placement for one in placement.worse_for)
+        if avoided := [one for one in worse_for if one.ids.isdisjoint(held)]:
+            message = f"Container {container.name}: {_avoided_text(avoided, now_seconds=answers.clock())}"
+            yield replace(note, reason=AVOIDED, message=message, warning=True)
 
 
 def override_note(spec: Pod, allowed: Collection[PodOverride]) -> Note | None:
@@ -153,6 +165,18 @@ def override_note(spec: Pod, allowed: Collection[PodOverride]) -> Note | None:
 def _not_placed_text(causes: Mapping[ResourceName, str]) -> str:
     distinct = "; ".join(dict.fromkeys(causes.values()))
     return f"numaplace did not choose {listed(causes)}: {distinct} (see kubectl numaplace doctor)"
+
+
+def _avoided_text(avoided: Sequence[FailedTwice], *, now_seconds: float) -> str:
+    pods = max((one.row.pods for one in avoided), key=len)
+    left_seconds = max(one.row.until_seconds for one in avoided) - now_seconds
+    until = datetime.now(UTC) + timedelta(seconds=left_seconds + 1)  # The text omits the fraction.
+    return (
+        f"got worse devices, and keeps them, because its workload failed {len(pods)} times in a row on this "
+        f"node ({listed(dict.fromkeys(pods), most=MAX_IDS)}). It avoids these GPUs or ports, which all "
+        f"those pods had: {listed(sorted({one.name for one in avoided}))}. Unless another pod fails, a new "
+        f"pod gets the best devices again from {until:%Y-%m-%d %H:%M:%S} UTC"
+    )
 
 
 def _blocks(container: ContainerUse) -> list[DeviceBlock]:
@@ -186,7 +210,7 @@ def _reasons(
     pairs: Sequence[Pair],
     snapshot: Snapshot,
     *,
-    answers: Answers,
+    placements: Mapping[ResourceName, Placement | None],
     steered: Steered,
 ) -> list[str]:
     """Return a sentence for each resource that says why its devices were chosen.
@@ -197,7 +221,7 @@ def _reasons(
     paired = {*pair.ids for pair in pairs}
     sentences, of_pairs = [], []
     for block in blocks:
-        placement = answers.take(block.resource, block.ids)
+        placement = placements[block.resource]
         # Steering's reason has priority, because steering limited the devices that could be chosen.
         by_steering = steered(block.resource, block.ids, union_of(_masks(block, snapshot)))
         if paired.isdisjoint(block.ids):
