@@ -59,6 +59,7 @@ async def a_bad_day(node):
     ("patches", "warnings"),
     [
         pytest.param([], {FALLBACKS}, id="recommended"),
+        pytest.param([{"version": "v1.34.3"}], {FALLBACKS}, id="older kubelet"),
         pytest.param([OWN_GPUS, STEERED], {FALLBACKS, "steering unannounced-pods"}, id="steered"),
     ],
 )
