@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection
 from functools import cache
 
-TESTED = ("v1.31.4", "v1.32.3", "v1.33.4", "v1.34.3", "v1.35.4", "v1.36.8", "v1.37.3", "v1.38.0-rc.0")
+TESTED = ("v1.31.4", "v1.32.3", "v1.33.4", "v1.34.3", "v1.35.4", "v1.36.8", "v1.37.3", "v1.38.0")
 
 _MINOR = re.compile(r"v?(\d+\.\d+)(?:\D.*)?", re.ASCII | re.DOTALL)
 
