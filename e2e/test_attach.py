@@ -16,10 +16,11 @@ from harness.pods import Pod, unique
 from harness.waiters import until
 from numaplace.adapters.kubelet.constants import FALLS_BACK_FROM_MINOR, OWN_DIRECTORY
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD
-from personas import NVIDIA
+from personas import NVIDIA, NVIDIA_NEXT
 
 GPU = NVIDIA.resource
 BURST = 24
+UPGRADES = 32 if os.environ.get("NUMAPLACE_E2E_ATTACH_SOAK") else 2
 long = pytest.mark.skipif(
     not os.environ.get("NUMAPLACE_E2E_ATTACH_SOAK"), reason="NUMAPLACE_E2E_ATTACH_SOAK is not set"
 )
@@ -263,3 +264,54 @@ def test_restarts_cost_no_more_pods_than_without_numaplace(tools, scratch, logs,
         f"Pods lost in 4 restarts of the {restarted}: {lost[True]} attached, {lost[False]} without numaplace"
     )
     assert lost[True] <= lost[False]
+
+
+@pytest.mark.timeout(300 + 30 * UPGRADES)
+def test_an_overlapping_upgrade_of_the_plugin_fails_no_pod(tools, scratch, logs, report):
+    """The old process is terminated or killed in a burst, after the new one has registered."""
+    lost = {}
+    for attach in (False, True):
+        with site_of(tools, scratch, logs, attach=attach, vendors=(NVIDIA_NEXT,)) as site:
+            if site.node.kubelet.minor < FALLS_BACK_FROM_MINOR:
+                pytest.skip("this kubelet disconnects the new process when the old one exits")
+            lost[attach] = []
+            try:
+                for number in range(UPGRADES):
+                    if attach:
+                        site.wait_attached(times=1 + number)
+                    lost[attach] += upgrade_in_a_burst(site, (signal.SIGTERM, signal.SIGKILL)[number % 2])
+                    assert len(site.node.allocatable()[GPU]) == len(SPREAD)
+                    site.node.clear()
+            finally:
+                site.personas[NVIDIA.name].kill()
+    report.lines.append(
+        f"Pods lost in {UPGRADES} upgrades: {len(lost[True])} attached, {len(lost[False])} without numaplace"
+    )
+    assert lost == {False: [], True: []}
+
+
+def upgrade_in_a_burst(site, ending):
+    """Return the rejections."""
+    (folder := site.node.folder / unique("plugin")).mkdir()
+    old, new = (
+        site.personas[NVIDIA.name],
+        PersonaProcess(NVIDIA_NEXT, site.node.kubelet.device_plugins, folder),
+    )
+    site.personas[NVIDIA.name] = new
+
+    def has_got(method):
+        return new.log.exists() and f'"{method}"' in new.log.read_text()
+
+    def end_old():
+        until(lambda: has_got("Allocate"), "the first pod", every_seconds=0.001)
+        old.signal(ending)
+
+    try:
+        new.start()
+        until(lambda: has_got("ListAndWatch"), "the new process to register")
+        (ender := threading.Thread(target=end_old)).start()
+        pods = run(site, len(SPREAD))
+        ender.join()
+    finally:
+        old.kill()
+    return failed(site, pods)

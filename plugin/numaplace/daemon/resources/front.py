@@ -51,6 +51,7 @@ class Front:
     - ``ended`` is the reason why the front must leave, or empty.
     - ``at_once`` is set if all calls to the plugin fail. The front then leaves without waiting for a pause
       between admissions.
+    - ``expects_calls`` is set if the kubelet may have just returned to the front from another endpoint.
     - ``refusal`` is the reason why the registration failed, or empty.
     - ``bypassed`` is true if a pod got devices without an Allocate call to numaplace.
     - ``record`` is set only for a kubelet before 1.37, which does not switch back to the plugin by itself.
@@ -63,7 +64,7 @@ class Front:
         self.record: AttachRecord | None = None
         self.changed = Signal()
         self.ended = self.refusal = ""
-        self.at_once = self.in_use = self.bypassed = False
+        self.at_once = self.expects_calls = self.in_use = self.bypassed = False
         self._ignored: int | None = None
         self._causes: asyncio.Queue[Cause] = asyncio.Queue()
 

@@ -44,6 +44,7 @@ class Request(Protocol):
 
     - ``record`` is set if the kubelet needs the symbolic link, as versions before 1.37 do.
     - ``at_once`` means that numaplace must detach without waiting for a pause between the kubelet's calls.
+    - ``expects_calls`` means that the pause so far says nothing, because another endpoint has had the calls.
     - ``next_cause`` waits for the next event that interrupts the phase ATTACHED.
     - ``end`` causes such an event, to make numaplace detach.
     """
@@ -51,6 +52,7 @@ class Request(Protocol):
     kubelet: SocketIdentity
     record: AttachRecord | None
     at_once: bool
+    expects_calls: bool
 
     def end(self, reason: str) -> None: ...
 
@@ -207,6 +209,8 @@ class FrontRegistration:
                 if self._request.record is not None:
                     await self._server.close_between_calls(grace_seconds)
                 elif self._server.streams:
+                    if self._request.expects_calls:
+                        await self._server.idle(0)  # This starts the pause anew.
                     await self._server.disconnect_between_calls(grace_seconds, self._divert)
         finally:
             await self._server.stop(0)

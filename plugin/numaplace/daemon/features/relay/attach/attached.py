@@ -6,7 +6,7 @@ To *attach* is to register as a newer endpoint of the plugin's resource, and to 
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,6 +18,7 @@ from numaplace.daemon.features.relay.attach.survey import Survey
 from numaplace.daemon.features.relay.report import RelayReport
 from numaplace.daemon.features.relay.vendor import Call, Vendor
 from numaplace.daemon.resources.front import Front
+from numaplace.util.errors import PeerError
 
 LAST_CHOICE_SECONDS = 2.0
 """How long calls still wait for the plugin's preference after numaplace has begun to detach."""
@@ -54,6 +55,9 @@ class AttachedPlugin:
 
         While there are any, numaplace is *passive*: it stays registered, but expects no calls.
         """
+        self.successor: Vendor | None = None
+        """The plugin's next process, if it listened before this one exited. It is connected on demand."""
+        self._connecting = asyncio.Lock()
         self.ids_replaced = False
         """Whether the kubelet has reported entirely new device ids, and has not called numaplace since."""
         self.called_at = -math.inf
@@ -98,21 +102,38 @@ class AttachedPlugin:
                 # 1.37 never returns to an earlier endpoint. Its call means that the sockets in ``rivals``
                 # never served this resource.
                 self.front.end("the kubelet has returned to numaplace from another plugin")
-        return await self.vendor.call(call)
+        return await self._with_running_process(lambda vendor: vendor.call(call))
+
+    async def _with_running_process[T](self, use: Callable[[Vendor], Awaitable[T]]) -> T:
+        """Use this process, or else its successor. The kubelet can notice the exit before numaplace does."""
+        try:
+            return await use(self.vendor)
+        except PeerError:
+            if self.successor is None:
+                raise
+        async with self._connecting:
+            if not (self.successor.lives or self.successor.ended):
+                await self.successor.attach(registered_as=None)
+        return await use(self.successor)
+
+    async def close(self) -> None:
+        await self.vendor.close()
+        if self.successor is not None:
+            await self.successor.close()
 
     async def preferred(
         self, available: Sequence[DeviceId], must_include: Sequence[DeviceId], size: int
     ) -> Sequence[DeviceId] | None:
         """Return the plugin's choice, as ``RelayedResource.preferred`` does."""
-        if self.rivals or self.vendor.trouble or not self.options.get_preferred_allocation_available:
+        is_unusable = self.successor is None and (self.rivals or self.vendor.trouble)
+        if is_unusable or not self.options.get_preferred_allocation_available:
             return None
         limit = asyncio.timeout_at(self._choices_end_at)
         self._open_choices.add(limit)
         try:
             async with limit:
-                return await self._report.choice(
-                    self.name, self.vendor, self.vendor.preferred(available, must_include, size)
-                )
+                choice = self._with_running_process(lambda one: one.preferred(available, must_include, size))
+                return await self._report.choice(self.name, self.vendor, choice)
         except TimeoutError:
             return None
         finally:

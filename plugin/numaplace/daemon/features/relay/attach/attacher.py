@@ -22,6 +22,9 @@ endpoint, but does not return to the plugin by itself, so numaplace has to prepa
   stays registered, but expects no calls. It remains passive until one of the two plugins has gone.
 - For the same reasons, numaplace does not attach if two plugins may already serve the resource (see
   ``survey``).
+- In an upgrade, the plugin's next process may register before the old one exits. At that exit, the kubelet
+  mostly turns to numaplace. Leaving at once would cancel its calls. So numaplace forwards them to that
+  *successor*, and leaves between two admissions.
 
 A *scan* compares the kubelet's allocatable devices with the plugins' sockets, to find plugins to attach to.
 A *redirected* plugin registers with numaplace instead of the kubelet, so numaplace does not attach to it.
@@ -269,6 +272,7 @@ class Attacher:
                 if not plugin.rivals:
                     front.end("the second plugin has exited")
             elif socket_identity(vendor.socket) != vendor.identity:
+                self._find_successor(plugin)
                 front.end("the plugin's socket was removed or replaced")
             elif self._is_bypassed(plugin):
                 self._handle_bypass(plugin)
@@ -291,6 +295,20 @@ class Attacher:
 
     def _rivals(self, plugin: AttachedPlugin) -> list[Path]:
         return plugin.survey.rivals(self._relay.rules, self._devices.keys() - {plugin.name})
+
+    def _find_successor(self, plugin: AttachedPlugin) -> None:
+        """Call this when the plugin exits. A kubelet that needs a record never returns to numaplace."""
+        if plugin.successor is not None or plugin.front.record is not None:
+            return
+        others = [path for path in self._rivals(plugin) if path != plugin.vendor.socket]
+        sockets = socket_owners([plugin.name], others, named=self._relay.rules.sockets).by_resource[
+            plugin.name
+        ]
+        if len(sockets) == 1:
+            plugin.successor = Vendor(
+                sockets[0], plugin.options, self._context.vendors, on_change=lambda _: None
+            )
+            plugin.front.expects_calls = True
 
     async def _leave_disconnected_plugins(self) -> None:
         """Leave each plugin whose stream to the kubelet has ended, although its process still listens."""
@@ -496,7 +514,8 @@ class Attacher:
         def changed(vendor: Vendor) -> None:
             if resource is not None:
                 if vendor.ended:
-                    plugin.front.end(vendor.ended, at_once=True)
+                    self._find_successor(plugin)
+                    plugin.front.end(vendor.ended, at_once=plugin.successor is None)
                 self._report.answering(name, vendor)
                 resource.changed.notify()
 
@@ -542,7 +561,7 @@ class Attacher:
         await front.changed.until(lambda: not front.in_use or None)
         resource.attach(None)
         self._report.detached(plugin.name, front.ended)
-        await plugin.vendor.close()
+        await plugin.close()
         del self._attached[plugin.name]
         last = self._refused.pop(plugin.name, None)
         if front.refusal:
