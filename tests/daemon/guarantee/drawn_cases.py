@@ -74,6 +74,9 @@ class Case:
     marker: bool
     scope: str
     rails: bool = False
+    vfs_per_port: int = VFS_PER_PORT
+    exclusive: bool = False
+    """Whether ``nri.mode`` is ``exclusive``."""
 
     @property
     def packs(self) -> bool:
@@ -105,6 +108,14 @@ def draw_case(seed: int) -> Case:
         return _server(seed, turn)
     turn = 2 * turn + position - 2
     return _any_setup(seed, gpus=_in_turn(GPUS, turn), machine=_in_turn(SMALL_MACHINES, turn))
+
+
+def draw_life(seed: int) -> Case:
+    """One port has enough VFs for a whole node's GPUs. Every other group of four seeds has NRI."""
+    case = replace(draw_case(seed), vfs_per_port=8)
+    if seed // 4 % 2:
+        return case
+    return replace(case, exclusive=True, policy="none", pinned="", marker=False)
 
 
 def _in_turn(values, turn: int):
@@ -232,7 +243,7 @@ def install(case: Case, host: FakeHost) -> list[tuple[StandIn, Pool]]:
         return [gpus, *((COMPUTE_VFS, rail) for rail in rails)]
     return [
         gpus,
-        pool(COMPUTE_VFS, case.nic_way, _install_nics(host, cards["N"], vfs=VFS_PER_PORT)),
+        pool(COMPUTE_VFS, case.nic_way, _install_nics(host, cards["N"], vfs=case.vfs_per_port)),
         pool(STORAGE_VFS, case.nic_way, _install_nics(host, cards["S"], vfs=2)),
     ]
 

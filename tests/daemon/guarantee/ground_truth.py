@@ -63,12 +63,17 @@ class Pool:
 
 @dataclass(frozen=True)
 class Container:
-    """``role`` is ``app``, ``init`` or ``sidecar``. With ``cpus``, the pod is Guaranteed."""
+    """``role`` is ``app``, ``init`` or ``sidecar``. With ``cpus``, the pod is Guaranteed.
+
+    Otherwise ``request`` and ``limit`` are its CPUs, or 0 if its manifest has none.
+    """
 
     name: str
     devices: Mapping[str, int]
     cpus: int = 0
     role: str = "app"
+    request: int = 0
+    limit: int = 0
 
 
 @dataclass(frozen=True)
@@ -77,6 +82,7 @@ class Pod:
 
     name: str
     containers: tuple[Container, ...]
+    job: str = ""
 
     @property
     def lasting(self) -> list[Container]:

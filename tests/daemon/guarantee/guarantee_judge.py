@@ -6,7 +6,9 @@ Each check yields a sentence for each fault. Each exception names the page that 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations, islice
+from operator import lt
 
+from best_choice import AREAS
 from ground_truth import CPUS_PER_NODE, RESERVED_CPU, Hardware, Holding, Outcome, Pod, Pool
 
 TWIN_RUNS, TOLERATED_RUNS = 40, 10
@@ -16,14 +18,15 @@ The kubelet alone chooses at random, and can be lucky. So a pod counts as worse 
 better in three runs of four.
 """
 
+BUSIEST = "further VFs on its busiest port"
 GPU_COSTS = ("rejections", "NUMA nodes of GPUs", "GPUs without an NVLink", "other users of its cards")
 
 
 class Judge:
     """A node just before an admission. ``others`` are the outcomes of its running pods."""
 
-    def __init__(self, pools: Mapping[str, Pool], others: Collection[Outcome]) -> None:
-        self._pools = pools
+    def __init__(self, pools: Mapping[str, Pool], others: Collection[Outcome], *, has_failures=False) -> None:
+        self._pools, self._has_failures = pools, has_failures
         [self._gpus] = (pool for pool in pools.values() if pool.is_gpu)
         held = (holding.devices.get(self._gpus.name, ()) for pod in others for holding in pod.values())
         self._users = Counter(self._gpus.devices[id_].card for id_ in set().union(*held))
@@ -35,6 +38,8 @@ class Judge:
         costs = self._costs(pod, outcome)
         if steered:
             del costs["GPUs without an NVLink"]  # steering.md: "may have had better-linked GPUs"
+        if self._has_failures:
+            del costs["other users of its cards"]  # placement.md: the next requests "can get a busier card"
         first, main = pod.containers[0], pod.containers[-1]
         if first.role == "init" and first.devices != main.devices and not (packs or self._gpus.has_hives):
             # production.md: under spread, it "can miss an NVLink bridge"
@@ -48,6 +53,8 @@ class Judge:
             theirs = self._costs(pod, alone)
             if theirs["GPUs without a near NIC"] > costs["GPUs without a near NIC"]:
                 theirs["NUMA nodes"] = costs["NUMA nodes"]  # production.md: "its GPUs follow the NICs"
+            if self._is_farther(pod, alone, outcome):
+                theirs[BUSIEST] = costs[BUSIEST]  # gpudirect.md: a near port comes before a further port
             # production.md: several shares "come from different cards"
             is_poorer = not alone or (outcome and self._cards(pod, alone) < self._cards(pod, outcome))
             no_better.update(name for name in suspects if is_poorer or theirs[name] >= costs[name])
@@ -142,7 +149,21 @@ class Judge:
                     # placement.md counts "at most one per NIC"
                     near = sum(any(self._is_near(gpu, nic) for nic in nics) for gpu in gpus)
                     costs["GPUs without a near NIC"] += max(min(len(gpus), len(nics)) - near, 0)
+                    costs[BUSIEST] += max(Counter(nic.card for nic in nics).values()) - 1
         return costs
+
+    def _is_farther(self, pod: Pod, one: Outcome, other: Outcome) -> bool:
+        """Return whether ``one`` has more NUMA nodes, or fewer pairs of GPU and NIC in some area."""
+
+        def nearness(outcome):
+            for holding in (outcome[container.name] for container in pod.lasting):
+                yield -len(self._nodes(holding))
+                for _, nics in sorted(self._devices(holding).items()):
+                    for area_of in AREAS.values():
+                        gpus = Counter(map(area_of, self._own_gpus(holding)))
+                        yield (gpus & Counter(map(area_of, nics))).total()
+
+        return bool(one and other) and any(map(lt, nearness(one), nearness(other), strict=True))
 
     def _is_near(self, gpu: Hardware, nic: Hardware) -> bool:
         # gpudirect.md: of ids without a PCI address, "only their NUMA nodes are matched"

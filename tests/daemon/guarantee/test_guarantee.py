@@ -3,7 +3,8 @@
 ``drawn_cases`` draws a node, ``drawn_node`` runs the daemon on it, and ``drawn_history`` sends its pods. Each
 pod is also admitted by ``kubelet_twin``, in the same state without numaplace. ``guarantee_judge`` compares
 both, and checks the variables and the predictions of ``simulate``, ``fit`` and ``report``.
-``best_choice`` searches all free devices for a better result.
+``best_choice`` searches all free devices for a better result. ``drawn_lives`` goes on after a pod's first
+start, and ``life_judge`` judges all running pods after each of its steps.
 
 A seed fixes everything, including the kubelet's random order. NUMAPLACE_TEST_SEEDS=20 tries many more,
 and NUMAPLACE_TEST_FIRST_SEED=1000 others. A failure prints the command that repeats it.
@@ -14,10 +15,12 @@ import os
 import drawn_cases
 import pytest
 import stand_ins
-from drawn_cases import MACHINES, POLICIES, draw_case, seeds_for_each_value
+from drawn_cases import MACHINES, POLICIES, draw_case, draw_life, seeds_for_each_value
 from drawn_history import History
+from drawn_lives import Lives
 from drawn_node import drawn_node
 from effort import part
+from living_node import LivingNode
 from numaplace.adapters.kubelet.plugin import service
 from numaplace.core.model.vendors import KNOWN_PLUGINS
 
@@ -25,17 +28,29 @@ SEEDS = seeds_for_each_value()
 FIRST_SEED = int(os.environ.get("NUMAPLACE_TEST_FIRST_SEED") or 0)
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + part(SEEDS)))
-async def test_no_pod_is_worse_off_and_all_predictions_hold(root, api, monkeypatch, seed):
+@pytest.fixture(params=range(FIRST_SEED, FIRST_SEED + part(SEEDS)))
+def seed(request, monkeypatch):
     # The daemon would wait for further pods before it exits.
     monkeypatch.setattr(service, "NO_PODS_SECONDS", 0)
     monkeypatch.setattr(service, "QUIET_SECONDS", 0.01)
+    print(f"Repeat: NUMAPLACE_TEST_FIRST_SEED={request.param} make test T=tests/daemon/guarantee")  # noqa: T201
+    return request.param
+
+
+async def test_no_pod_is_worse_off_and_all_predictions_hold(root, api, seed):
     case = draw_case(seed)
-    print(f"Repeat: NUMAPLACE_TEST_FIRST_SEED={seed} make test T=tests/daemon/guarantee")  # noqa: T201
     async with drawn_node(case, root, api) as node:
         history = History(node)
         await history.play()
     assert not history.faults, "\n".join((str(case), *history.faults))
+
+
+async def test_no_pod_is_worse_off_later_in_its_life(root, api, seed):
+    case = draw_life(seed)
+    async with drawn_node(case, root, api, LivingNode) as node:
+        lives = Lives(node)
+        await lives.play()
+    assert not lives.faults, "\n".join((str(case), *lives.faults))
 
 
 def test_each_row_of_the_table_of_vendors_has_a_stand_in():

@@ -1,0 +1,64 @@
+"""Judges what happens to pods after their first start. It must import nothing of numaplace.
+
+The twin is a kubelet with the static CPU manager, whose other containers use all CPUs that are not exclusive.
+Each exception names the page that states it.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from itertools import count
+
+from ground_truth import CPUS_PER_NODE, Holding, Outcome, Pod, Pool
+
+LAST_ATTEMPT = 4
+"""placement.md: a Job leaves a broken port by its fourth attempt."""
+
+
+def cpu_faults(
+    case,
+    pools: Mapping[str, Pool],
+    running: Mapping[str, tuple[Pod, Outcome]],
+    cpusets: Mapping[str, frozenset[int]],
+) -> Iterator[str]:
+    """Each container can use its exclusive CPUs, or enough of the others."""
+    mains = {name: pod.containers[0] for name, (pod, _) in running.items()}
+    exclusive = Counter(cpu for name, one in mains.items() if one.cpus for cpu in cpusets[name])
+    pool = CPUS_PER_NODE * len(case.numa_nodes) - len(exclusive)
+    for name, main in mains.items():
+        cpus = cpusets[name]
+        if any(exclusive[cpu] > bool(main.cpus) for cpu in cpus):
+            yield f"{name} runs on another pod's exclusive CPUs: {sorted(cpus)}"
+        elif main.cpus and len(cpus) != main.cpus:
+            yield f"{name} has {len(cpus)} exclusive CPUs instead of {main.cpus}"
+        elif not main.cpus:
+            devices = running[name][1]["main"].devices.items()
+            held = (
+                pools[one].devices[id_] for one, ids in devices if not pools[one].has_tickets for id_ in ids
+            )
+            # nri.md: it stays beside its devices while half of the CPUs there are shared
+            half = CPUS_PER_NODE * len({one.numa for one in held}) // 2 or pool
+            requested = sum(one.request for other, one in mains.items() if cpusets[other] <= cpus)
+            if len(cpus) < (due := min(pool, max(requested, min(main.limit or pool, half)))):
+                yield f"{name} can use {len(cpus)} CPUs instead of {due}, of {pool} shared ones"
+
+
+def crowded_ports(nics: Pool, holding: Holding, others: Collection[Outcome]) -> Iterator[str]:
+    """A pod that avoids ports spreads its VFs over at least half of the node's ports."""
+    if nics.has_tickets or not (ids := holding.devices.get(nics.name)):
+        return
+    taken = {id_ for pod in others for one in pod.values() for id_ in one.devices.get(nics.name, ())}
+    free = Counter({one.card: 0 for one in nics.devices.values()})
+    free.update(one.card for id_, one in nics.devices.items() if id_ not in taken)
+    fullest_half = sorted(free.values())[: (len(free) + 1) // 2]
+    shares = (n for n in count(1) if n >= len(ids) or sum(min(n, left) for left in fullest_half) >= len(ids))
+    busiest, most = max(Counter(nics.devices[id_].card for id_ in ids).values()), next(shares)
+    if busiest > most:
+        yield f"{busiest} VFs are on one port, although half of the ports would need only {most} each"
+
+
+def can_leave(case, pools: Mapping[str, Pool], outcome: Outcome) -> bool:
+    """Return whether the manual promises that the pod's retries leave any one of its ports."""
+    gpus, nics, *_ = pools.values()
+    has_both = outcome["main"].devices.keys() >= {gpus.name, nics.name}
+    # placement.md: "an aligning policy still comes first". A rail or a ticket leaves no choice.
+    return has_both and case.policy == "none" and not (nics.is_rail or nics.has_tickets)
