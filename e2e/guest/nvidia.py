@@ -19,14 +19,15 @@ _TREE = "/run/nvidia"
 _UVM_MAJOR = 400
 _HOOK = (Path(__file__).parent / "legacy_hook.py").read_text()
 _INSTALL = f"""
-mkdir -p {_TREE} /dev/char && cd {_TREE} && tar -xf /run/nvidia.tar
+rm -rf {_TREE} && mkdir -p {_TREE} /dev/char && cd {_TREE} && tar -xf /run/nvidia.tar
 # Without device nodes in host.devfs, the source ``gpu`` gives containers only NVIDIA_VISIBLE_DEVICES.
 rm -rf dev/* sys/devices/system
 ln -s /sys/devices/system sys/devices/ && ln -s /sys/fs sys/
 echo '{_UVM_MAJOR} nvidia-uvm' >proc/devices
 # Debian's runc 1.1.5 passes systemd only the devices that are in /dev/char.
 for numbers in '195 0' '195 1' '195 255' '{_UVM_MAJOR} 0'; do
-    mknod "/dev/char/$(echo $numbers | tr ' ' :)" c $numbers
+    node=/dev/char/$(echo $numbers | tr ' ' :)
+    [ -e $node ] || mknod $node c $numbers
 done
 """
 
@@ -48,12 +49,13 @@ class MockGpus:
         more = {"nri": {"mode": mode}, "rescanInterval": "60s", "host": host}
         self._site.serve("least-allocated", sources={GPU: {"gpu": {"vendor": "nvidia"}}}, more=more)
 
-    def run(self, *, exporter: bool = False) -> str:
+    def run(self, *, exporter: bool = False, **container: object) -> str:
         """Start a pod that requests one GPU, or one that requests none and sees all."""
         pod = Pod.of(unique("gpu"), {"cpu": "500m", "memory": "64Mi"} | ({} if exporter else {GPU: 1}))
         manifest = probe_manifest(pod)
         if exporter:
             manifest["spec"]["containers"][0]["env"] = [{"name": "NVIDIA_VISIBLE_DEVICES", "value": "all"}]
+        manifest["spec"]["containers"][0] |= container
         self._site.node.create_manifest(pod.name, manifest)
         wait_for(self._site.node, [pod], limit_seconds=POD_SECONDS)
         self._agent.run("python3", "-S", "-c", _HOOK, self._cgroup(pod.name))

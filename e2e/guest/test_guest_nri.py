@@ -1,5 +1,6 @@
 """CPUs and memory set by the container runtime, by what the kernel says of processes; no kubelet manager."""
 
+import json
 import os
 import random
 from collections.abc import Iterator, Mapping
@@ -53,19 +54,25 @@ def test_processes_and_their_memory_are_beside_the_vfs(site: Site, report: Repor
 
 
 def run_toucher(site: Site, resources: Mapping[str, object], cpu: int | str, *amounts_mib: int) -> str:
-    """Run touch_memory.py with the guest's Python, until it has touched the first amount."""
-    pod = Pod(unique("touch"), (Container(),), restart_policy="Never")
+    """Run touch_memory.py until it has touched the first amount."""
+    pod = run_program(site, "touch_memory.py", resources, cpu, *amounts_mib)
+    wait_until_touched(site, pod, amounts_mib[0])
+    return pod
+
+
+def run_program(site: Site, file: str, resources: Mapping[str, object], *arguments: object) -> str:
+    """Run a program of this directory with the guest's Python."""
+    pod = Pod(unique("program"), (Container(),), restart_policy="Never")
     manifest, directories = probe_manifest(pod), ("usr", "lib", "lib64")
-    program = Path(__file__).with_name("touch_memory.py").read_text()
+    program = Path(__file__).with_name(file).read_text()
     manifest["spec"]["volumes"] = [{"name": one, "hostPath": {"path": f"/{one}"}} for one in directories]
     manifest["spec"]["containers"][0] |= {
-        "command": ["/usr/local/bin/python3", "-S", "-c", program, *map(str, (cpu, *amounts_mib))],
+        "command": ["/usr/local/bin/python3", "-S", "-c", program, *map(str, arguments)],
         "resources": resources,
         "volumeMounts": [{"name": one, "mountPath": f"/{one}", "readOnly": True} for one in directories],
     }
     site.node.create_manifest(pod.name, manifest)
     wait_for(site.node, [pod], limit_seconds=POD_SECONDS)
-    wait_until_touched(site, pod.name, amounts_mib[0])
     return pod.name
 
 
@@ -123,6 +130,44 @@ def test_a_full_numa_node_gets_a_pod_killed_only_if_memory_is_bound(
     assert killed == kills
     assert (pages[1] > 0.1 * sum(pages.values())) == (not kills)
     until(lambda: node.runs(filler) == (not kills), "only a killed Burstable pod to have ended")
+
+
+def cpus_in_use(site: Site, pod: str) -> set[int]:
+    """Let the processes of use_cpus.py compute, and return the CPUs on which the kernel has run them."""
+
+    def lines() -> list[str]:
+        return site.node.output(pod, "main").splitlines()
+
+    before = len(until(lines, f"{pod} to be ready", limit_seconds=POD_SECONDS, every_seconds=1))
+    cgroup = f"/sys/fs/cgroup/kubepods/*/*/{site.node.container_id(pod)}"
+    site.guest.agent.shell(f"kill -USR1 $(cat {cgroup}/cgroup.procs)")
+    [line] = until(lambda: lines()[before:], f"{pod} to compute", limit_seconds=POD_SECONDS, every_seconds=1)
+    return set(json.loads(line.partition(": ")[2]))
+
+
+@pytest.mark.timeout(900)
+def test_a_later_neighbour_leaves_a_shared_pod_enough_cpus(site: Site, report: Report) -> None:
+    site.under(KubeletOptions())
+    site.serve("most-allocated", more={"nri": {"mode": "exclusive"}, "rescanInterval": "60s"})
+    wait_connected(site)
+    shared = run_program(site, "use_cpus.py", {"limits": {NET: "1"}})
+    [node] = site.placement().nodes(shared)
+    home, alone = site.guest.numa_nodes()[node], cpus_in_use(site, shared)
+    assert alone <= home
+
+    neighbour = run(site, {**TWO, NET: 1})
+    exclusive = site.node.bound(neighbour).cpus
+    assert len(home - exclusive) == 1
+    wait_for_cpus(site, shared, ALL - exclusive)
+    beside = cpus_in_use(site, shared)
+    report.lines.append(
+        f"a shared pod ran on CPUs {alone}, and beside exclusive {set(exclusive)} on {beside}"
+    )
+    assert len(beside) > len(home - exclusive)
+    assert beside.isdisjoint(exclusive)
+
+    site.node.delete(neighbour)
+    wait_for_cpus(site, shared, home)
 
 
 def check(site: Site, pods: Mapping[str, bool]) -> None:

@@ -157,3 +157,22 @@ def test_containers_keep_the_gpus_of_the_legacy_hook(site: Site, scratch: Path) 
         "only the exporter to be at risk",
         limit_seconds=LIMIT_SECONDS,
     )
+
+
+def test_the_advice_for_nvidias_own_plugin_ends_its_risk(site: Site, scratch: Path) -> None:
+    """Its chart 0.20.2 sets the value all. With compatWithCPUManager=true, the container is privileged."""
+    gpus = MockGpus(site, scratch / "nvidia-plugin")
+    site.under(KubeletOptions())
+    gpus.serve("exclusive")
+    wait_connected(site)
+
+    def at_risk() -> float:
+        return site.daemon.metric("numaplace_nri_degraded_containers", reason="gpu-at-risk")
+
+    plugin = gpus.run(exporter=True, securityContext={"capabilities": {"drop": ["ALL"]}})
+    until(lambda: at_risk() == 1, "the plugin to be at risk", limit_seconds=LIMIT_SECONDS)
+    site.node.delete(plugin)
+    plugin = gpus.run(exporter=True, securityContext={"privileged": True})
+    until(lambda: at_risk() == 0, "the alert's end", limit_seconds=LIMIT_SECONDS)
+    wait_for_cpus(site, plugin, ALL - site.node.bound(run(site, WHOLE)).cpus)
+    assert gpus.usable(plugin) == {0, 1}
