@@ -67,6 +67,44 @@ def owned(title):
     return pod, choice
 
 
+def of_stateful_set(index=0, labels=(), **spec):
+    """Return a pod with one GPU and the labels that the StatefulSet controller sets."""
+    pod, _ = owned("a notebook")
+    pod["metadata"]["labels"] = {_INDEX: str(index), "controller-revision-hash": "chat-5d8f", **dict(labels)}
+    pod["spec"] |= spec
+    return pod
+
+
+_OWN_SPREAD = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname"}
+KEPT_FROM_SIBLINGS = {
+    "pod 0": (of_stateful_set(), True),
+    "pod 0 with a required anti-affinity": (
+        of_stateful_set(
+            affinity={
+                "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "a"}]}
+            }
+        ),
+        True,
+    ),
+    "pod 1": (of_stateful_set(1), False),
+    "pod 0 without a revision": (owned("a notebook")[0], False),
+    "pod 0 whose siblings' names would not fit a label": (
+        of_stateful_set(labels={"controller-revision-hash": "x" * 61 + "-1"}),
+        False,
+    ),
+    "pod 0 that is labelled to be packed": (of_stateful_set(labels={"numaplace.io/affinity": "pack"}), False),
+    "pod 0 of another scheduler": (of_stateful_set(schedulerName="volcano"), False),
+    **{
+        f"pod 0 with its own {kind} constraint": (
+            of_stateful_set(topologySpreadConstraints=[_OWN_SPREAD | {"whenUnsatisfiable": kind}]),
+            False,
+        )
+        for kind in ("DoNotSchedule", "ScheduleAnyway")
+    },
+}
+"""For each pod: whether it gets the preferences of ``core.scheduling.siblings``."""
+
+
 DEVICES = [
     *(
         "nvidia.com/gpu",

@@ -42,7 +42,9 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def mutating_webhook(cluster: GatedCluster, name: str = "other") -> Iterator[None]:
+def mutating_webhook(
+    cluster: GatedCluster, name: str = "other", *, reinvocation: str = "Never"
+) -> Iterator[None]:
     """The API server calls configurations in the order of their names."""
     key, certificate = built("scratch") / "other.key", built("scratch") / "other.crt"
     command = [
@@ -69,6 +71,7 @@ def mutating_webhook(cluster: GatedCluster, name: str = "other") -> Iterator[Non
             "name": "other.example.com",
             "admissionReviewVersions": ["v1"],
             "sideEffects": "None",
+            "reinvocationPolicy": reinvocation,
             "rules": [
                 {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
             ],

@@ -5,7 +5,7 @@ import copy
 import json
 
 import pytest
-from affinity_cases import CASES, OWNED, generated, manifest, owned
+from affinity_cases import CASES, KEPT_FROM_SIBLINGS, OWNED, generated, manifest, of_stateful_set, owned
 from cli.cli_runner import Runner
 from gate_site import gate_site
 from numaplace.core.model.names import MARKER
@@ -19,6 +19,7 @@ from pod_volumes import MARKED, WITH_IGNORED_RESOURCE
 
 PACK, GPU, PINNED = "/affinity/pack/default", {"nvidia.com/gpu": 1}, {"cpu": 2, "memory": "1Gi"}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+SPREAD = "topologySpreadConstraints"
 ZONE = {"matchExpressions": [{"key": "zone", "operator": "Exists"}]}
 
 
@@ -86,6 +87,37 @@ def test_a_replicas_label_comes_before_its_namespaces(of_namespace, of_pod, adde
 def test_only_replicas_are_not_packed(title):
     pod, added = owned(title)
     assert mutated(pod)["metadata"]["labels"][ADDED_LABEL] == added
+
+
+@pytest.mark.parametrize("title", KEPT_FROM_SIBLINGS)
+def test_only_a_pod_0_that_is_packed_by_default_is_kept_from_its_siblings(title):
+    pod, is_kept = KEPT_FROM_SIBLINGS[title]
+    changed = mutated(pod)
+    assert mutated(changed) == changed
+    spec, own = changed["spec"], pod["spec"]
+    anti_affinity = dict(spec.get("affinity", {}).get("podAntiAffinity", {}))
+    terms = [one["podAffinityTerm"] for one in anti_affinity.pop(PREFERRED, ())]
+    added = [one for one in spec.get(SPREAD, ()) if one not in own.get(SPREAD, ())]
+    assert anti_affinity == own.get("affinity", {}).get("podAntiAffinity", {})
+    revisions = [one["labelSelector"]["matchLabels"]["controller-revision-hash"] for one in terms]
+    names = [one["labelSelector"]["matchExpressions"][0]["values"][:2] for one in added]
+    assert (revisions, names) == ((["chat-5d8f"] * 2, [["chat-1", "chat-2"]]) if is_kept else ([], []))
+
+
+@pytest.mark.parametrize("path", ["/affinity/pack/pack", "/affinity/pack/avoid", "/affinity/spread/default"])
+def test_a_namespace_s_choice_and_the_goal_spread_add_no_constraint(path):
+    assert SPREAD not in mutated(of_stateful_set(), path)["spec"]
+
+
+@pytest.mark.parametrize(("kind", "added"), [("DoNotSchedule", "avoid"), ("ScheduleAnyway", None)])
+def test_a_second_call_withdraws_its_constraint_for_another_webhooks(kind, added):
+    own = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": kind}
+    pod = mutated(of_stateful_set())
+    pod["spec"][SPREAD].append(own)
+    changed = mutated(pod)
+    assert changed["spec"][SPREAD] == [own]
+    assert changed["spec"]["affinity"]["podAntiAffinity"] == {PREFERRED: []}
+    assert changed["metadata"]["labels"].get(ADDED_LABEL) == added
 
 
 @pytest.mark.parametrize(("key", "added"), [("podset-required-topology", "avoid"), ("workload", "pack")])
