@@ -5,6 +5,7 @@ import json
 import re
 import subprocess
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 import yaml
 from cli.cli_runner import Runner
@@ -20,9 +21,9 @@ SCHEMA_NOT_LOADED = 503
 """A mutating policy rejects requests with this status while the API server loads the schema of pods."""
 
 
-def rendered(goal: str, *arguments: str) -> list[Json]:
+def rendered(goal: str, *arguments: str, chart: Path = CHART) -> list[Json]:
     values = {"image": {"repository": "none"}, "goal": goal}
-    command = [str(built("helm")), "template", "numaplace", str(CHART), "--namespace", NAMESPACE]
+    command = [str(built("helm")), "template", "numaplace", str(chart), "--namespace", NAMESPACE]
     command += ["--kube-version", "1.37.0", "--values", "-", *arguments]
     done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -58,12 +59,14 @@ def webhook_calls(cluster: GatedCluster) -> int:
 
 
 @contextlib.contextmanager
-def policies(cluster: GatedCluster, goal: str, *, by_webhook: bool = False) -> Iterator[None]:
+def policies(
+    cluster: GatedCluster, goal: str, *, by_webhook: bool = False, chart: Path = CHART
+) -> Iterator[None]:
     """Apply the goal's ClusterRoles and policies. Afterwards the cluster has its own roles again.
 
     With ``by_webhook``, and on an API server before 1.36, the gate's webhook replaces the mutating policies.
     """
-    objects = rendered(goal)
+    objects = rendered(goal, chart=chart)
     own = [one for one in objects if one["metadata"]["name"].endswith("-fit-labels")]
     if by_webhook or not has_mutating_policies(cluster):
         own.append(webhook_configuration(cluster, goal))

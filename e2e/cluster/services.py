@@ -31,9 +31,9 @@ class Services:
     def __init__(self, cluster: GatedCluster, nodes: EmulatedNodes) -> None:
         self.cluster, self.nodes = cluster, nodes
 
-    def deploy(self, pod: Json, replicas: int, *, plural: str = "deployments") -> None:
+    def deploy(self, pod: Json, replicas: int, *, plural: str = "deployments", **more: object) -> None:
         app = pod["metadata"]["labels"]["app"]
-        spec = {"replicas": replicas, "selector": {"matchLabels": {"app": app}}, "template": pod}
+        spec = {"replicas": replicas, "selector": {"matchLabels": {"app": app}}, "template": pod, **more}
         self.cluster.api.create(f"{APPS}/{plural}", {"metadata": {"name": app}, "spec": spec})
 
     def create(self, name: str, pod: Json) -> None:
@@ -104,9 +104,12 @@ class Services:
             # A controller may have deleted the pod since the listing.
             with contextlib.suppress(ApiError):
                 if "deletionTimestamp" in pod["metadata"]:
-                    self.nodes.delete([name])
+                    self._end(name)
                 elif pod["status"]["phase"] == "Pending" and "nodeName" in pod["spec"]:
                     self.cluster.api.patch(f"{PODS}/{name}/status", _READY)
+
+    def _end(self, pod: str) -> None:
+        self.nodes.delete([pod])
 
     def _pending(self) -> dict[str, Json]:
         pods = self.cluster.pods().items()
