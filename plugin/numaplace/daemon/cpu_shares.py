@@ -1,6 +1,6 @@
 """Keeps the CPU shares of the daemon's pod (``adapters.host.pod_shares``) right while the daemon runs.
 
-A reload of systemd resets the shares. And a manifest outlives upgrades of its node, so the kubelet may be
+A reload of systemd can reset the shares. And a manifest outlives upgrades of its node, so the kubelet may be
 newer than the chart assumed.
 """
 
