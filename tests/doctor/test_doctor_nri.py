@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from doctor_site import Patient, Report
 from numaplace.api.codec import decode
+from numaplace.api.incidents import Incident, Incidents
 from numaplace.api.nri import (
     AWAITS_RUNTIME,
     AWAITS_STOP,
@@ -26,8 +27,8 @@ FOLLOW = {"nri": {"mode": "follow", "socket": "/nowhere/nri.sock"}}
 
 async def examined(patient: Patient, page: NriStatus | None, *, others: int = 0, **facts: Any) -> Report:
     found = await patient.facts(**FOLLOW)
-    samples = (Sample("numaplace_nri_containers_total", {"result": "others"}, others),)
-    daemon = DaemonFact("http://127.0.0.1:9477", 200, "ready", samples, nri=page)
+    incidents = Incidents((Incident("cpuset", "others", count=others),) if others else ())
+    daemon = DaemonFact("http://127.0.0.1:9477", 200, "ready", nri=page, incidents=incidents)
     return Report(examine(replace(found, daemon=daemon, **facts)))
 
 

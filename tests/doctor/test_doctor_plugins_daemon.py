@@ -245,10 +245,7 @@ async def test_no_http_at_the_address(running: Patient) -> None:
 
 
 def scraped(**values: float) -> tuple[Sample, ...]:
-    labels = {
-        "numaplace_podresources_calls_total": {"method": "List", "code": "RESOURCE_EXHAUSTED"},
-        "numaplace_registered": {"resource": VF},
-    }
+    labels = {"numaplace_registered": {"resource": VF}}
     given = {"numaplace_build_info": 1.0, "numaplace_snapshot_age_seconds": 1.0, **values}
     return tuple(Sample(name, labels.get(name, {}), value) for name, value in given.items())
 
@@ -258,13 +255,6 @@ def scraped(**values: float) -> tuple[Sample, ...]:
     [
         ({"numaplace_snapshot_age_seconds": 300}, Level.WARNING, "state-stale", "300 s", "pod-resources"),
         ({"numaplace_registered": 0}, Level.PROBLEM, "not-registered", VF, "daemon's log"),
-        (
-            {"numaplace_podresources_calls_total": 3},
-            Level.WARNING,
-            "pod-resources-rate-limited",
-            "3 calls",
-            "too often",
-        ),
         (
             {"numaplace_inotify_available": 0},
             Level.WARNING,
@@ -279,13 +269,6 @@ def scraped(**values: float) -> tuple[Sample, ...]:
             "900 of 1024",
             "LimitNOFILE",
         ),
-        (
-            {"numaplace_starved_decisions_total": 3, "numaplace_decisions_total": 80},
-            Level.WARNING,
-            "cpu-starved",
-            "3 recent",
-            "resources.requests.cpu",
-        ),
     ],
 )
 async def test_what_the_daemons_metrics_tell(running, values, level, code, shown, advice):
@@ -297,17 +280,10 @@ async def test_what_the_daemons_metrics_tell(running, values, level, code, shown
     assert advice in found.advice
 
 
-async def test_counters_are_read_only_if_the_daemon_has_no_endpoint_for_incidents(running):
-    facts = await running.facts()
-    samples = scraped(numaplace_starved_decisions_total=3, numaplace_podresources_calls_total=3)
-
-    def codes(**more):
-        seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples, **more)
-        return {one.code for one in Report(examine(replace(facts, daemon=seen))).worse_than_ok()}
-
-    assert codes() == {"cpu-starved", "pod-resources-rate-limited"}
-    assert codes(incidents=Incidents()) == set()
-    assert codes(timed_out=frozenset({Incidents.PATH})) == {"endpoints-slow"}
+async def test_the_counters_of_a_daemon_without_incidents_cause_no_warning(running):
+    samples = scraped(numaplace_starved_decisions_total=9, numaplace_fallbacks_total=9)
+    seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples)
+    assert Report(examine(replace(await running.facts(), daemon=seen))).worse_than_ok() == []
 
 
 @pytest.mark.parametrize(
@@ -335,8 +311,8 @@ async def test_a_fault_that_a_slow_moment_can_cause_must_repeat(running, kind, r
 
 
 async def test_a_starved_daemon_on_cgroup_v1_is_told_what_its_pod_lacks(running):
-    samples = scraped(numaplace_starved_decisions_total=3)
-    seen = DaemonFact("http://127.0.0.1:1", 200, "ready", samples, timed_out=frozenset({"/state"}))
+    incidents, slow = Incidents((Incident("starved", count=3),)), frozenset({"/state"})
+    seen = DaemonFact("http://127.0.0.1:1", 200, "ready", scraped(), incidents=incidents, timed_out=slow)
     facts = replace(await running.facts(), daemon=seen, kubelet_program="v1.34.3")
     unmounted = SharesFact("/kubepods/burstable/pod1", of_pod=2, of_class=1024)
     for shares in (None, unmounted):
@@ -359,12 +335,10 @@ async def test_a_daemon_that_waits_or_has_no_locks(running: Patient) -> None:
         assert [finding.code for finding in found] == expected
 
 
-CALLS = "numaplace_cluster_watch_calls_total"
-
-
-def watched(connected: float | None, **codes: float) -> tuple[Sample, ...]:
-    calls = tuple(Sample(CALLS, {"call": "watch", "code": code}, count) for code, count in codes.items())
-    return calls if connected is None else (*calls, Sample(CONNECTED, {}, connected))
+def watched(connected: float | None, *failures: str) -> DaemonFact:
+    samples = scraped() if connected is None else scraped(**{CONNECTED: connected})
+    incidents = Incidents(tuple(Incident("watch", code, count=4) for code in failures))
+    return DaemonFact("http://127.0.0.1:1", 200, "ready", samples, incidents=incidents)
 
 
 @pytest.mark.parametrize(
@@ -373,22 +347,21 @@ def watched(connected: float | None, **codes: float) -> tuple[Sample, ...]:
         ("false", watched(None), Level.OK, "api-server-not-used", ""),
         ("auto", watched(None), Level.OK, "api-server-not-used", ""),
         ("true", watched(None), Level.WARNING, "api-server-not-used", "NODE_NAME"),
-        ("auto", watched(1, OK=2), Level.OK, "watch-connected", ""),
-        ("auto", watched(0, **{"403": 4}), Level.WARNING, "watch-disconnected", "list and watch of pods"),
-        ("true", watched(0, UNAVAILABLE=4, OK=1), Level.WARNING, "watch-disconnected", "NetworkPolicy"),
-        ("true", watched(0, **{"500": 1}), Level.WARNING, "watch-disconnected", "daemon's log"),
+        ("auto", watched(1, "403"), Level.OK, "watch-connected", ""),
+        ("auto", watched(0, "403"), Level.WARNING, "watch-disconnected", "list and watch of pods"),
+        ("true", watched(0, "UNAVAILABLE"), Level.WARNING, "watch-disconnected", "NetworkPolicy"),
+        ("true", watched(0, "500"), Level.WARNING, "watch-disconnected", "daemon's log"),
     ],
 )
 async def test_the_api_server(running, mode, seen, level, code, advice):
     facts = await running.facts(cluster={"enabled": mode})
-    daemon = DaemonFact("http://127.0.0.1:1", 200, "ready", (*scraped(), *seen))
-    (found,) = [one for one in examine(replace(facts, daemon=daemon)) if one.check == "cluster"]
+    (found,) = [one for one in examine(replace(facts, daemon=seen)) if one.check == "cluster"]
     assert (found.level, found.code) == (level, code)
     assert advice in found.advice
 
 
 async def test_a_certificate_that_fails_is_named_instead_of_the_network(running):
-    daemon = DaemonFact("http://127.0.0.1:1", 200, "ready", (*scraped(), *watched(0, UNAVAILABLE=4)))
+    daemon = watched(0, "UNAVAILABLE")
     facts = replace(
         await running.facts(cluster={"enabled": "true"}), daemon=daemon, certificate_problem="why"
     )
@@ -413,13 +386,13 @@ async def test_a_certificate_that_fails_is_named_instead_of_the_network(running)
 async def test_what_schedulers_are_told(running: Patient, page: str | None, level: Level, code: str) -> None:
     facts = await running.facts(cluster={"nodeResourceTopology": True})
     published = None if page is None else decode(page, PublisherStatus)
-    daemon = DaemonFact("http://127.0.0.1:1", 200, "ready", (*scraped(), *watched(1)), published=published)
+    daemon = replace(watched(1), published=published)
     (_, found) = [one for one in examine(replace(facts, daemon=daemon)) if one.check == "cluster"]
     assert (found.level, found.code) == (level, code)
 
 
 def test_the_daemon_has_the_metrics_that_are_read() -> None:
-    assert {CONNECTED, CALLS} <= set(Metrics(version="1", clock=lambda: 0.0).names())
+    assert CONNECTED in Metrics(version="1", clock=lambda: 0.0).names()
 
 
 @pytest.mark.parametrize(
