@@ -21,7 +21,7 @@ from numaplace.core.managers.device_hints import container_device_hints, pod_dev
 from numaplace.core.managers.device_manager import ContainerRequest, DeviceManager
 from numaplace.core.managers.devices import PreferredCall
 from numaplace.core.managers.node_fit import NodeFit
-from numaplace.core.model.names import DeviceId
+from numaplace.core.model.names import Amounts, DeviceId
 from numaplace.core.model.pod import Container, ContainerKind, Pod, PodUid
 from numaplace.core.model.topology import NumaTopology
 from numaplace.core.topology_manager.hint import Hint
@@ -151,6 +151,7 @@ class Kubelet:
         )
         self._topology_manager = topology_manager
         self._pods: dict[PodUid, Pod] = {}
+        self._requests: dict[PodUid, Amounts] = {}
 
     @property
     def pods(self) -> Mapping[PodUid, Pod]:
@@ -169,11 +170,11 @@ class Kubelet:
             merge=self._topology_manager.merge,
             scope=self._topology_manager.scope,
         )
-        refusal = self._fit.refusal(pod, self._pods.values()) if outcome.admitted and self._fit else None
+        refusal = self._fit.refusal(pod, self._requests.values()) if outcome.admitted and self._fit else None
         if refusal is not None:
             outcome = replace(outcome, admitted=False, reason=refusal[0], message=refusal[1])
         if outcome.admitted:
-            self._pods[pod.uid] = pod
+            self.adopt(pod)
         else:
             self._forget(pod)
         return outcome
@@ -182,6 +183,8 @@ class Kubelet:
         """Register a pod that is already running. The caller puts its resources into the managers' states."""
         self.devices.active.add(pod.uid)
         self._pods[pod.uid] = pod
+        if self._fit:
+            self._requests[pod.uid] = pod.effective_requests
 
     def start(self, pod: Pod) -> None:
         """Run an admitted pod: its init containers exit before its app containers start.
@@ -195,6 +198,7 @@ class Kubelet:
 
     def delete(self, pod: Pod) -> None:
         self._pods.pop(pod.uid, None)
+        self._requests.pop(pod.uid, None)
         self._forget(pod)
 
     def _forget(self, pod: Pod) -> None:

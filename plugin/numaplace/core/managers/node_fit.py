@@ -8,7 +8,6 @@ Reimplements kubelet v1.37.2 ``lifecycle/predicate.go`` (``Admit``) with the sch
 Devices always fit here, because the device manager has just allocated them (``UpdatePluginResources``).
 """
 
-from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
@@ -30,20 +29,18 @@ class NodeFit:
     allocatable: Amounts
     max_pods: int = DEFAULT_MAX_PODS
 
-    def refusal(self, pod: Pod, others: Collection[Pod]) -> tuple[str, str] | None:
-        """Return the kubelet's reason and message if the pod does not fit beside the others."""
+    def refusal(self, pod: Pod, others: Collection[Amounts]) -> tuple[str, str] | None:
+        """Return the kubelet's reason and message if the pod does not fit beside the others' requests."""
         if len(others) >= self.max_pods:
             return _refusal("pods", 1, used=len(others), capacity=self.max_pods)
-        used: Counter[ResourceName] = Counter()
-        for other in others:
-            used.update(other.effective_requests)
         requests = pod.effective_requests
         for resource in _in_order(requests):
             capacity = self.allocatable.get(resource, 0)
             if resource in (CPU, MEMORY) and resource not in self.allocatable:
                 continue
-            if requests[resource] > capacity - used[resource]:
-                return _refusal(resource, requests[resource], used=used[resource], capacity=capacity)
+            used = sum(other.get(resource, 0) for other in others)
+            if requests[resource] > capacity - used:
+                return _refusal(resource, requests[resource], used=used, capacity=capacity)
         return None
 
 
