@@ -9,6 +9,8 @@ import pytest
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
 from numaplace.cli.output.progress import Progress
+from numaplace.simulate.scenario.load import load_scenario
+from numaplace.simulate.simulator.comparison import affordable_runs
 
 ROOT = Path(__file__).parents[2]
 EXAMPLE = str(ROOT / "docs" / "examples" / "scenario.yaml")
@@ -89,7 +91,7 @@ def test_explain_points_to_the_form_for_a_pod_or_a_manifest(tmp_path, monkeypatc
         assert (code, hint in err) == (2, True)
 
 
-@pytest.mark.parametrize(("limit", "runs"), [(63, None), (64, 4), (1600, 100)])
+@pytest.mark.parametrize(("limit", "runs"), [(63, None), (64, 4), (1600, 66), (2400, 100)])
 def test_a_large_comparison_has_fewer_runs_or_is_refused(tmp_path, monkeypatch, limit, runs):
     monkeypatch.setattr("numaplace.simulate.simulator.comparison.MAX_RUN_WORK", limit)
     file = tmp_path / "s.yaml"
@@ -435,3 +437,24 @@ kubelet: {{cpuManagerPolicy: static, reservedSystemCPUs: "0"}}
         ["cpu", "0", "71", "0", "71", "1"],
         ["nvidia.com/gpu", "0", "1", "0", "1", "1"],
     ]
+
+
+def test_a_comparison_reports_progress_within_its_runs(monkeypatch):
+    monkeypatch.setattr("numaplace.cli.output.progress._EVERY_SECONDS", 0)
+    err = call("simulate", EXAMPLE, "--compare", "--runs", "2", err=Terminal())[2]
+    done, total = zip(*re.findall(r"(\d+)/(\d+) steps", err), strict=True)
+    assert (done[:3], done[-1], int(total[0]) % 3) == (("1", "2", "3"), total[0], 0)
+
+
+def test_many_devices_leave_a_comparison_fewer_runs(tmp_path):
+    def runs(devices):
+        file = tmp_path / "s.yaml"
+        node = {
+            "numaNodes": [{"id": 0, "cpus": "0-3"}],
+            "devices": [{"resource": "a.io/vf", "numa": 0, "count": devices}],
+        }
+        steps = [{"create": {"name": f"p{number}", "containers": [{"name": "c"}]}} for number in range(300)]
+        file.write_text(json.dumps({"node": node, "steps": steps}))
+        return affordable_runs(load_scenario(file))
+
+    assert [runs(devices) for devices in (8, 88, 1024)] == [39, 24, 4]

@@ -36,7 +36,7 @@ def run(tmp_path, *documents, command=("simulate",)):
 
 
 @pytest.mark.parametrize(
-    ("node", "cpus", "unpinned"), [(NRI, [[4, 0], [0], [0, 0]], 0), (STATIC, [[0, 0], [4], [0, 0]], 1)]
+    ("node", "cpus", "unpinned"), [(NRI, [[4, 0], [0], [0, 0]], 1), (STATIC, [[0, 0], [4], [0, 0]], 2)]
 )
 def test_only_nri_follows_the_label(tmp_path, node, cpus, unpinned):
     pods = [
@@ -98,3 +98,30 @@ def test_a_label_that_a_cluster_would_ignore_is_named(tmp_path, outer, inner, no
     template = {"metadata": labelled(inner)["metadata"], "spec": spec}
     workload = {"kind": "StatefulSet", "metadata": metadata, "spec": {"template": template}}
     assert f"ignoring the label {EXCLUSIVE_LABEL}: {note}" in run(tmp_path, scenario([], **NRI), workload)
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "unpinned", "is_named"),
+    [
+        ("StatefulSet", None, [2, 2, 2, 2], True),
+        ("StatefulSet", "true", [2, 2, 2, 0], False),
+        ("StatefulSet", "false", [0, 0, 0, 0], False),
+        ("Deployment", None, [0, 0, 0, 0], False),
+    ],
+)
+def test_a_comparison_counts_a_database_that_its_sidecar_keeps_unpinned(
+    tmp_path, kind, value, unpinned, is_named
+):
+    main = {"name": "main", "resources": {"limits": {"cpu": 4, "memory": "8Gi"}}}
+    template = {"metadata": labelled(value)["metadata"], "spec": {"containers": [main, SIDECAR]}}
+    workload = {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "db"}}
+    document = scenario(
+        [], **NRI, steps=[{"create": workload | {"spec": {"replicas": 2, "template": template}}}]
+    )
+    text = run(tmp_path, document, command=("simulate", "--compare"))
+    settings = result(tmp_path, document, "--compare")["settings"]
+    assert [one["measures"]["unpinnedContainers"] for one in (*settings[:3], settings[-1])] == unpinned
+    assert ("nri, pack 100 % 100 %" if value == "true" else "nri, pack 100 % - ") in text
+    assert ("without numaplace 100 % 0 %" in text) is (value == "true")
+    note = "not pinning db-0, db-1: the pod shares the CPUs of main, as container side has no limit"
+    assert (note in text) is (note in run(tmp_path, document)) is is_named

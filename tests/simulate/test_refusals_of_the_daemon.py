@@ -88,8 +88,8 @@ def test_assess_promises_no_steering_on_such_a_kubelet(minor, imbalance):
         claimed_gpus=False,
         cpu_driver=False,
     )
-    found = replay(ObservedNode(view, {}, {}, {}), kind, progress=lambda _: None)
-    assert round(found[Setting(Enforcement.GATE, Strategy.LEAST_ALLOCATED)].imbalance[CPU]) == imbalance
+    found = replay(ObservedNode(view, {}, {}, {}), kind, name="n", progress=lambda _: None)
+    assert round(found[Setting(Enforcement.GATE, Strategy.LEAST_ALLOCATED)].mean.imbalance[CPU]) == imbalance
 
 
 def test_a_nodes_scenario_loads_with_such_a_gate_and_a_running_pod_with_pod_level_resources(tmp_path):

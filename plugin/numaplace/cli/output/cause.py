@@ -27,7 +27,7 @@ def cause_document(cause: Cause) -> dict[str, Any]:
     rejection = cause.rejection
     return {
         "admitted": None if cause.prediction is None else cause.admitted,
-        "reason": "" if rejection is None else rejection.reason,
+        "reason": "" if rejection is None or cause.unschedulable else rejection.reason,
         "container": None if rejection is None else rejection.container or None,
         "resources": [] if rejection is None else [_need_document(need) for need in rejection.needs],
         "why": list(why_rejected(cause)),

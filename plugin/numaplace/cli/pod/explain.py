@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
+from numaplace.api.nri import NriStatus
 from numaplace.api.rejections import RejectedPod, Rejections
 from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet.daemons import add_fleet_options, local_daemon, read_fleet
@@ -90,12 +91,15 @@ def _live(arguments: Namespace, console: Console) -> int:
         console.warn(f"numaplace: {note}")
     nodes = read_fleet(arguments, console) if fleet is None else fleet
     records: dict[str, RejectedPod] = {}
-    if arguments.daemons is None and (
-        rejections := asyncio.run(local_daemon(arguments, console).read(Rejections))
-    ):
-        records = {record.uid: record for record in rejections.pods}
+    nri = None
+    if arguments.daemons is None:
+        daemon = local_daemon(arguments, console)
+        if rejections := asyncio.run(daemon.read(Rejections)):
+            records = {record.uid: record for record in rejections.pods}
+        if any(workload.node for workload in manifests.workloads):
+            nri = asyncio.run(daemon.read(NriStatus))
     with closing(Progress(console, len(nodes))) as progress:
-        found = explain_live(manifests.workloads, nodes, records, advance=progress.advance)
+        found = explain_live(manifests.workloads, nodes, records, nri=nri, advance=progress.advance)
     if arguments.output != "table":
         say_streamed(console, {"notes": manifests.notes, "pods": map(live_document, found)}, arguments.output)
     else:

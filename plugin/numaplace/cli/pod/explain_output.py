@@ -10,7 +10,7 @@ from typing import Any
 from numaplace.cli.output.cause import cause_document, cause_lines
 from numaplace.cli.output.table import BOLD, NOTHING, paint, render_table
 from numaplace.cli.pod.explain_decision import SCORES, decision_text, is_scored
-from numaplace.cli.simulation.outcome import numa, steps_table
+from numaplace.cli.simulation.outcome import moved_text, numa, steps_table
 from numaplace.core.explain.cause_text import why_shared
 from numaplace.core.model.names import CPU, ResourceName, Strategy
 from numaplace.core.model.ranges import ranges
@@ -18,7 +18,7 @@ from numaplace.core.placement.reasons import Placement
 from numaplace.core.placement.text import why
 from numaplace.core.topology_manager.options import PolicyOptions
 from numaplace.simulate.scenario.records import Enforcement
-from numaplace.simulate.simulator.document import numa_list, step_document
+from numaplace.simulate.simulator.document import moved_document, numa_list, step_document
 from numaplace.simulate.simulator.explain import DecisionView, Explanation, Leftover, MaskView
 from numaplace.simulate.simulator.results import ContainerResult
 
@@ -37,6 +37,7 @@ def as_document(explanation: Explanation) -> dict[str, Any]:
             {"pod": one.pod, "container": one.container, "cpus": ranges(one.cpus)}
             for one in explanation.leftovers
         ],
+        "laterSharedCpus": [{"step": step} | moved_document(one) for step, one in explanation.later],
         "decisions": [_decision_document(explanation, one) for one in explanation.decisions],
         "placements": [
             _placement_document(container.name, resource, placement)
@@ -138,6 +139,8 @@ def as_text(explanation: Explanation, *, colour: bool = False) -> str:
     if explanation.leftovers:
         parts.append("\n".join(map(_leftover_text, explanation.leftovers)))
     parts.append(steps_table([explanation.created], colour=colour))
+    if explanation.later:
+        parts.append("\n".join(f"Step {step} {moved_text(one)}." for step, one in explanation.later))
     parts.extend(_variables_text(one) for one in explanation.created.containers if one.variables)
     return "\n\n".join(parts)
 

@@ -7,7 +7,7 @@ from numaplace.cli.simulation.steering_reasons import steered_reason, unsteered_
 from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.names import CPU, ResourceName
 from numaplace.core.model.ranges import ranges
-from numaplace.core.model.text import counted
+from numaplace.core.model.text import counted, listed
 from numaplace.core.placement.text import pairs_text, why
 from numaplace.core.topology_manager.score import utilization_score
 from numaplace.simulate.simulator.chance import Spread
@@ -16,11 +16,12 @@ from numaplace.simulate.simulator.results import (
     Created,
     Deleted,
     HealthChanged,
+    Moved,
     NodeUse,
     StepResult,
 )
 
-MOST_SETS = 4
+MOST_SETS, MOST_NAMES = 4, 5
 _HEADINGS = ("STEP", "POD", "CONTAINER", "ADMITTED", "NUMA", "CPUS", "MEMORY")
 
 Row = tuple[tuple[str, ...], str]
@@ -41,15 +42,29 @@ def steps_table(steps: Sequence[StepResult], *, colour: bool = False) -> str:
     for step in steps:
         match step:
             case Created():
-                rows.extend(_created(step, colour=colour))
+                *others, (cells, details) = _created(step, colour=colour)
+                rows += [*others, (cells, _with_moves(details, step.moved))]
             case Deleted():
                 note = "deleted" if step.held else "deleted (was rejected)"
-                rows.append((_padded(str(step.step), step.pod), note))
+                rows.append((_padded(str(step.step), step.pod), _with_moves(note, step.moved)))
             case HealthChanged():
                 health = "healthy" if step.healthy else "unhealthy"
                 what = f"{step.resource}: {' '.join(step.ids)}"
                 rows.append((_padded(str(step.step)), f"{what} became {health}"))
     return table_with_details(_HEADINGS, rows, right=("STEP",), colour=colour)
+
+
+def _with_moves(details: str, moved: Iterable[Moved]) -> str:
+    return "\n".join(filter(None, (details, *map(moved_text, moved))))
+
+
+def moved_text(moved: Moved) -> str:
+    names = listed([f"{key[1]}/{name}" for key, name in moved.containers], most=MOST_NAMES)
+    return f"moves {names} to {counted(len(moved.cpus), 'shared CPU')}: {ranges(moved.cpus)}"
+
+
+def cpus_cell(exclusive: frozenset[int], shared: frozenset[int]) -> str:
+    return f"{ranges(shared)} (shared)" if shared else ranges(exclusive) or NOTHING
 
 
 def _padded(*cells: str) -> tuple[str, ...]:
@@ -80,7 +95,7 @@ def _created(step: Created, *, colour: bool) -> Iterator[Row]:
             container.name,
             "yes",
             paint(ranges(touched), YELLOW, colour=colour and len(touched) > 1) or NOTHING,
-            ranges(container.cpus) or NOTHING,
+            cpus_cell(container.cpus, container.shared_cpus),
             sizes(container.memory) + (" (not bound)" if container.unbound_memory else ""),
         )
         details = [f"{name}: {' '.join(held.ids)}" for name, held in container.devices.items()]
@@ -164,7 +179,7 @@ def spread_table(spreads: Sequence[Spread], runs: int, *, colour: bool = False) 
         where = [f"{ranges(nodes) or NOTHING}: {percent(count, runs)}" for nodes, count in most[:MOST_SETS]]
         if len(most) > MOST_SETS:
             where.append(f"{len(most) - MOST_SETS} others")
-        counts = (percent(one.admitted, runs), percent(one.on_one_node, runs))
+        counts = (percent(one.admitted, runs), NOTHING if one.is_unplaced else percent(one.on_one_node, runs))
         rows.append((one.pod, one.container, *counts, ", ".join(where) or NOTHING))
     return render_table(headings, rows, right=headings[2:4], colour=colour)
 

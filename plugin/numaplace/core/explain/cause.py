@@ -11,6 +11,7 @@ A *mask* is a set of NUMA nodes, with one bit for each.
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from itertools import combinations, islice
 from math import comb
 
@@ -43,7 +44,7 @@ from numaplace.core.prediction.merge_cost import (
 )
 from numaplace.core.prediction.model import KubeletModel
 from numaplace.core.prediction.pod_request import managed_part
-from numaplace.core.prediction.rejection import Rejection
+from numaplace.core.prediction.rejection import Need, Rejection
 from numaplace.core.prediction.request import Request, is_compute
 from numaplace.core.prediction.state import ManagersState, StateUnknown, state_of
 from numaplace.core.prediction.whole_pod import PodPrediction, predict_pod
@@ -139,6 +140,14 @@ class MemoryTie:
     holders: tuple[tuple[PodKey, int, int], ...]
 
 
+class Stage(Enum):
+    """How far a pod has come. Only a kubelet that has seen the pod gives it a reason."""
+
+    UNBOUND = auto()
+    BOUND = auto()
+    SEEN = auto()
+
+
 @dataclass(frozen=True, slots=True)
 class Cause:
     """Whether the node admits a pod, why not, and which changes would help.
@@ -179,6 +188,7 @@ class Cause:
     absent: tuple[ResourceName, ...] = ()
     node_policy: PolicyName | None = None
     nri: bool = False
+    stage: Stage = Stage.SEEN
 
     @property
     def admitted(self) -> bool:
@@ -187,6 +197,21 @@ class Cause:
     @property
     def rejection(self) -> Rejection | None:
         return None if self.prediction is None else self.prediction.rejection
+
+    @property
+    def scarce_devices(self) -> tuple[Need, ...]:
+        """The rejected container's devices of which the whole node has too few free."""
+        needs = self.rejection.needs if self.rejection else ()
+        return tuple(
+            need
+            for need in needs
+            if not is_compute(need.resource) and need.free and sum(need.free.values()) < need.amount
+        )
+
+    @property
+    def unschedulable(self) -> bool:
+        """Whether the scheduler, which only adds up requests, keeps the pod from this node's kubelet."""
+        return self.stage is Stage.UNBOUND and bool(self.exceeded or self.scarce_devices)
 
 
 def explain_pod(known: KnownNode, pod: Pod, *, proceed: Callable[[], bool] = lambda: True) -> Cause:

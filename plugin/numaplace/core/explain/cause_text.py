@@ -5,14 +5,22 @@ If a function is called with ``private``, its text names only pods in the explai
 
 import re
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 
-from numaplace.core.explain.cause import Cause, MemoryTie
-from numaplace.core.model.mask import width
+from numaplace.core.explain.cause import Cause, MemoryTie, NewAmount, Stage
+from numaplace.core.model.mask import nodes_of, union_of, width
 from numaplace.core.model.names import CPU, MEMORY, PodKey
 from numaplace.core.model.prices import DELETION_PRICE, KUBELET_STEPS, SLOW_ADMISSIONS
 from numaplace.core.model.quantity import quantity_text
 from numaplace.core.model.scope_advice import pod_scope_advice
-from numaplace.core.prediction.rejection import Rejection, clause, free_text, init_containers_text, numa_text
+from numaplace.core.prediction.rejection import (
+    Need,
+    Rejection,
+    clause,
+    free_text,
+    init_containers_text,
+    numa_text,
+)
 from numaplace.core.topology_manager.options import PolicyName
 
 MOST_PODS = 5
@@ -31,8 +39,13 @@ def why_rejected(cause: Cause, *, private: bool = False) -> Iterator[str]:
     """Yield sentences that say why the pod is rejected, or why the cause is unknown. The caveats follow."""
     if cause.unknown:
         yield f"The cause is not known: {_scrubbed(cause) if private else cause.unknown}."
-    if (rejection := cause.rejection) is not None:
-        yield f"{rejection.reason}: {clause(rejection)}."
+    if cause.unschedulable:
+        for need in cause.scarce_devices:
+            if need.resource not in cause.exceeded:
+                yield _too_few(need, cause)
+    elif (rejection := cause.rejection) is not None:
+        would = "" if cause.stage is Stage.SEEN else "The kubelet would reject it with "
+        yield f"{would}{rejection.reason}: {clause(rejection)}."
         yield from _rule(rejection, cause.node_policy)
         if cause.tie is not None:
             yield _tie(cause.tie, cause, private=private)
@@ -43,6 +56,15 @@ def why_rejected(cause: Cause, *, private: bool = False) -> Iterator[str]:
     if cause.policy_stalls and not private:
         yield f"A policy that lets pods start split can stall this kubelet ({SLOW_ADMISSIONS})."
     yield from caveats(cause)
+
+
+def _too_few(need: Need, cause: Cause) -> str:
+    container = cause.rejection and cause.rejection.container
+    subject = f"container {container}" if container else "the pod"
+    return (
+        f"The scheduler cannot choose this node: {subject} requests {need.amount} {need.resource}, "
+        f"with {sum(need.free.values())} free."
+    )
 
 
 def caveats(cause: Cause) -> Iterator[str]:
@@ -120,6 +142,8 @@ def _changes(cause: Cause, *, private: bool) -> Iterator[str]:
             ]
         )
         yield f"It would be admitted with {amounts}."
+        if any(_is_split(one, cause.rejection) for one in cause.resize):
+            yield "It would then be split over NUMA nodes."
     if cause.without_init:
         yield f"It would be admitted without {init_containers_text(cause.without_init)}."
     if cause.evict:
@@ -127,6 +151,20 @@ def _changes(cause: Cause, *, private: bool) -> Iterator[str]:
         yield f"{DELETION_PRICE}."
     if cause.too_large:
         yield "Evicting pods would not help."
+
+
+def _is_split(new: NewAmount, rejection: Rejection | None) -> bool:
+    """Return whether the new amount is free only on more NUMA nodes than an empty machine needs for it."""
+    if rejection is None or rejection.container not in ("", new.container):
+        return False
+    for need in rejection.needs:
+        if need.resource == new.resource and need.has_topology:
+            free = sorted(
+                (need.free_on(1 << node) for node in nodes_of(union_of(need.capacity))), reverse=True
+            )
+            needed = replace(need, amount=new.after, fits=None).prefers
+            return bool(needed) and sum(free[:needed]) < new.after
+    return False
 
 
 def _pods(keys: Collection[PodKey], cause: Cause, *, private: bool) -> str:

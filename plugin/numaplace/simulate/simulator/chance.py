@@ -31,7 +31,12 @@ class Spread:
 
     @property
     def on_one_node(self) -> int:
-        return sum(count for nodes, count in self.nodes.items() if len(nodes) < 2)
+        return sum(count for nodes, count in self.nodes.items() if len(nodes) == 1)
+
+    @property
+    def is_unplaced(self) -> bool:
+        """Whether it was admitted, but never got CPUs, memory or devices of any NUMA node."""
+        return self.nodes.keys() == {()}
 
 
 def spreads(
@@ -40,10 +45,11 @@ def spreads(
     runs: int,
     seed: int,
     finished: Callable[[Run], None],
+    progress: Callable[[], None] = lambda: None,
 ) -> tuple[Spread, ...]:
     """Run a scenario with the seeds ``seed`` to ``seed + runs - 1``; ``finished`` gets each run.
 
-    Raises ``ScenarioError``.
+    ``progress`` is called after each step. Raises ``ScenarioError``.
     """
     found: dict[tuple[int, str, str], Counter[tuple[int, ...]]] = {
         (number, step.pod.name, container.name): Counter()
@@ -52,7 +58,7 @@ def spreads(
         for container in step.pod.in_order
     }
     for number in range(runs):
-        run = simulate(scenario, seed=seed + number)
+        run = simulate(scenario, seed=seed + number, progress=lambda _: progress(), details=False)
         for step in run.steps:
             if isinstance(step, Created) and step.admitted:
                 for one in step.containers:

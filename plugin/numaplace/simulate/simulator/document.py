@@ -13,6 +13,7 @@ from numaplace.simulate.simulator.results import (
     Created,
     Deleted,
     HealthChanged,
+    Moved,
     NodeUse,
     Steered,
     StepResult,
@@ -56,12 +57,22 @@ def step_document(step: StepResult) -> dict[str, Any]:
                 "message": step.message,
                 "containers": [_container(one) for one in step.containers],
                 **_steering(step.steering),
+                **_moved(step.moved),
             }
         case Deleted():
-            return {"step": step.step, "delete": step.pod}
+            return {"step": step.step, "delete": step.pod, **_moved(step.moved)}
         case HealthChanged():
             kind = "healthy" if step.healthy else "unhealthy"
             return {"step": step.step, kind: {"resource": step.resource, "ids": list(step.ids)}}
+
+
+def _moved(moved: Sequence[Moved]) -> dict[str, Any]:
+    return {"sharedCpuChanges": list(map(moved_document, moved))} if moved else {}
+
+
+def moved_document(moved: Moved) -> dict[str, Any]:
+    containers = [{"namespace": key[0], "pod": key[1], "name": name} for key, name in moved.containers]
+    return {"cpus": cpu_list(bits_of(moved.cpus)), "containers": containers}
 
 
 def node_document(node: Iterable[NodeUse]) -> dict[str, Any]:
@@ -134,6 +145,7 @@ def _container(container: ContainerResult) -> dict[str, Any]:
             for resource, held in container.devices.items()
         },
         "pairs": pairs_document(container.pairs),
+        **({"sharedCpus": cpu_list(bits_of(container.shared_cpus))} if container.shared_cpus else {}),
         **({"memoryBound": False} if container.unbound_memory else {}),
         **({"lacking": list(container.lacking)} if container.lacking else {}),
         **({"variables": dict(container.variables)} if container.variables else {}),

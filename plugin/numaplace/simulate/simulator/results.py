@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from numaplace.core.managers.admission import Decision
 from numaplace.core.model.mask import nodes_of
-from numaplace.core.model.names import DeviceId, ResourceName
+from numaplace.core.model.names import DeviceId, PodKey, ResourceName
 from numaplace.core.model.podresources import MemoryBlock
 from numaplace.core.placement.pairs import Pair
 from numaplace.core.placement.reasons import Placement
@@ -47,6 +47,7 @@ class ContainerResult:
     get, if numaplace assigns CPUs and memory. ``variables`` are its ``NUMAPLACE_GPU_*`` variables.
     ``with_preference`` are the resources whose vendor plugins choose devices even without numaplace.
     ``unbound_memory`` is true if it has ``memory`` that is only counted (``nri.memory: prefer``).
+    ``shared_cpus`` are the CPUs on which it starts under ``nri.mode: exclusive``, if it has no ``cpus``.
     """
 
     name: str
@@ -57,6 +58,7 @@ class ContainerResult:
     candidates: tuple[Hint, ...] = ()
     cpus: frozenset[int] = frozenset()
     cpu_nodes: tuple[int, ...] = ()
+    shared_cpus: frozenset[int] = frozenset()
     memory: tuple[MemoryBlock, ...] = ()
     unbound_memory: bool = False
     devices: Mapping[ResourceName, HeldDevices] = frozendict()
@@ -106,6 +108,14 @@ class Steered:
 
 
 @dataclass(frozen=True, slots=True)
+class Moved:
+    """Running ``containers`` whose shared CPUs a step has changed to ``cpus``."""
+
+    cpus: frozenset[int]
+    containers: tuple[tuple[PodKey, str], ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Created:
     """A pod was created, and was either admitted or rejected with the kubelet's reason.
 
@@ -120,6 +130,7 @@ class Created:
     containers: tuple[ContainerResult, ...]
     decisions: tuple[Decision, ...] = ()
     steering: tuple[Steered, ...] = ()
+    moved: tuple[Moved, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +140,7 @@ class Deleted:
     step: int
     pod: str
     held: bool
+    moved: tuple[Moved, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,8 @@ from numaplace.cli.console import Console, command_parser
 from numaplace.cli.fleet.assess.batch_schedulers import recipes_text
 from numaplace.cli.fleet.assess.document import group_document
 from numaplace.cli.fleet.assess.groups import (
+    FEWEST_NODES,
+    MOST_NODES,
     Group,
     add_node,
     claims_affect_placement,
@@ -47,7 +49,6 @@ from numaplace.simulate.assessment import (
 from numaplace.util.errors import InputError
 from numaplace.util.manual import with_installed_paths
 
-SAMPLE = 10
 TIMEOUT_SECONDS = 60
 MORE = "--verbose adds the figures of each setting, and optional values."
 DIFFERENT_ADVICE = (
@@ -74,8 +75,7 @@ def parser() -> ArgumentParser:
         "--sample",
         metavar="N",
         type=int,
-        default=SAMPLE,
-        help=f"replay at most N nodes of each kind (default: {SAMPLE})",
+        help=f"replay at most N nodes of each kind (default: {FEWEST_NODES} to {MOST_NODES}, by their size)",
     )
     command.add_argument(
         "--timeout",
@@ -92,7 +92,7 @@ def parser() -> ArgumentParser:
 
 def main(argv: Sequence[str], console: Console) -> int:
     arguments = parser().parse_args(argv)
-    if arguments.sample < 1:
+    if arguments.sample is not None and arguments.sample < 1:
         raise InputError(f'invalid --sample "{arguments.sample}": must be at least 1')
     if not arguments.timeout > 0:
         raise InputError(f'invalid --timeout "{arguments.timeout:g}": must be more than 0 seconds')
@@ -102,7 +102,8 @@ def main(argv: Sequence[str], console: Console) -> int:
     figures = FleetFigures()
     batch_schedulers: set[str] = set()
     mixed = gated = needs_gate = has_policies = False
-    for node in read_fleet(arguments, console):
+    fleet = read_fleet(arguments, console)
+    for node in fleet:
         mixed |= node.state is not None and plugins_of(node.state).attachable
         gated |= node.state is not None and node.state.gated
         has_policies |= node.state is not None and node.state.kubelet_minor >= MUTATING_POLICIES_FROM_MINOR
@@ -125,7 +126,6 @@ def main(argv: Sequence[str], console: Console) -> int:
                     FleetNode(node.name, problem="not replayed: the scheduler chooses its DRA devices")
                 )
             skipped += (FleetNode(node.name, problem=one) for one in steering_problems(node.state))
-            del group.sample[arguments.sample :]
     named = arguments.strategy
     strategies = (GOALS.get(named) or Strategy(named),) if named else STRATEGIES
     releases = parse_releases(sys.stdin if arguments.daemons == "-" else (), source="--daemons -")
@@ -133,8 +133,18 @@ def main(argv: Sequence[str], console: Console) -> int:
     redirection = Redirection(tuple(sorted(vendors)), mixed)
     pace, assessed = Pace(console), []
     for kind in sorted(groups):
-        pace.allow(arguments.timeout / max(1, sum(bool(group.sample) for group in groups.values())))
-        assessed.append(assess_group(groups[kind], strategies, skipped, pace=pace, redirection=redirection))
+        pace.allow(arguments.timeout / max(1, sum(bool(group.replayable) for group in groups.values())))
+        assessed.append(
+            assess_group(
+                groups[kind],
+                strategies,
+                skipped,
+                fleet=fleet,
+                count=arguments.sample,
+                pace=pace,
+                redirection=redirection,
+            )
+        )
     # The gate is numaplace's webhook for pods' bindings. It is required if a vendor's plugin registers with
     # numaplace instead of the kubelet. That plugin's devices are unavailable while the node's daemon
     # restarts, and the gate keeps the pods that need them Pending during that time.

@@ -15,6 +15,7 @@ from numaplace.simulate.scenario.records import Enforcement
 from numaplace.simulate.simulator.comparison import Setting
 from numaplace.util.manual import with_installed_paths
 
+LEAST_DIFFERENCE = 0.05
 NO_REPLAY = "It is the usual choice here. No node was replayed, so the gain is unknown."
 ONE_NUMA_NODE = "With one NUMA node no container is split, but packing keeps linked GPUs together."
 WHOLE_NODES = "Packing also keeps whole nodes free for large pods, which this estimate does not cover."
@@ -88,12 +89,24 @@ def _changes(assessed: Assessed, setting: Setting) -> list[str]:
         for name, before in alone.imbalance.items()
         if (after := placed.imbalance.get(name, 0)) < before
     ]
-    return _differences(counts) or _differences(imbalances)
+    scale = assessed.scale
+    lines = _differences([(name, scale * before, scale * after) for name, before, after in counts])
+    if lines and scale > 1:
+        nodes = len(assessed.group.replayable)
+        lines.append(
+            f"These figures are scaled to {nodes} nodes with pods from a replay of {len(assessed.replayed)}."
+        )
+    return lines or _differences(imbalances)
 
 
 def _differences(figures: Sequence[tuple[str, float, float]]) -> list[str]:
     return [
-        f"{measured}: about {round(after, 1):g} with it, {round(before, 1):g} without numaplace."
+        f"{measured}: about {_figure(after)} with it, {_figure(before)} without numaplace."
         for measured, before, after in figures
-        if round(after, 1) != round(before, 1)
+        if abs(after - before) >= LEAST_DIFFERENCE and _figure(after) != _figure(before)
     ]
+
+
+def _figure(value: float) -> str:
+    """Round by less than the estimate's own error."""
+    return f"{round(value, 2 if value < 2 else 1):g}"
