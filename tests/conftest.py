@@ -88,3 +88,9 @@ def pytest_collection_finish() -> None:
     gc.freeze()
     gc.set_threshold(200_000, 20, 100)
     gc.enable()
+
+
+@pytest.fixture(autouse=True)
+def rough_estimates(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Precise figures of ``assess`` take seconds, and few tests read them."""
+    monkeypatch.setattr("numaplace.simulate.estimate.MAX_WORK", 20_000)

@@ -5,12 +5,6 @@ import pytest
 from cli_runner import Runner, Terminal, make_sysfs
 
 
-@pytest.fixture(autouse=True)
-def rough_estimates(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Precise figures of ``assess`` take seconds, and few tests read them."""
-    monkeypatch.setattr("numaplace.simulate.estimate.MAX_WORK", 1)
-
-
 @pytest.fixture
 def run() -> Runner:
     return Runner()
