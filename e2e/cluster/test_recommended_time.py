@@ -151,7 +151,7 @@ def test_timing(cluster: GatedCluster) -> None:
     for name, times in ours.times.items():
         print(f"figure {name}: {median(times):.1f} ms (alone {median(twins.times[name]):.1f})")
     for name, each in cpu_ms.items():
-        print(f"figure cpu_{name}: {each:.1f} ms (alone 0)")
+        print(f"figure cpu_{name}: {max(each, 0):.1f} ms (alone 0)")
     assert cluster.metric("bindings_total") - bindings == {"unsteered": count}
     # The kubelet needs no preference for a node's last GPU.
     assert sum(one.metric("decisions_total").total() for one in ours.workers) >= count
