@@ -98,10 +98,10 @@ class LabelNode(Node):
         for one in boxes:
             await self.start(sandbox, one.name, one.cgroup)
 
-    async def document(self, command):
-        env = {"NUMAPLACE_CONFIG": str(self.site.root / "config.yaml")}
+    async def document(self, *argv):
+        env = {"NUMAPLACE_CONFIG": str(self.site.root / "config.yaml"), "NODE_NAME": NODE}
         console = Console(out=io.StringIO(), err=io.StringIO(), env=env)
-        await asyncio.to_thread(main, [command, "-ojson"], console)
+        await asyncio.to_thread(main, [*argv, "-ojson"], console)
         return json.loads(console.out.getvalue())
 
     async def hints(self):
@@ -261,7 +261,7 @@ async def test_doctor_names_the_sidecar_of_a_database_but_no_ordinary_service(no
             await node.launch(served, name, boxes, **more)
         assert await node.hints() == {
             "databases-unpinned": "default/operated shares the CPUs of main, as container side requests less "
-            "cpu and memory than its limit; default/set shares the CPUs of main, as container side has no "
+            "cpu and memory than its limit\ndefault/set shares the CPUs of main, as container side has no "
             "limit for cpu or memory"
         }
 
@@ -372,3 +372,20 @@ async def test_a_labelled_pod_waits_for_its_spec_where_its_cgroups_mislead(node,
         monkeypatch.setattr(specs, "arrived", arrives_late)
         await node.start(sandbox, "main", replace(DATABASE.cgroup, cpu_quota=quota))
         assert len(node.exclusive_cpus("db")) == 3
+
+
+async def test_explain_shows_the_cpus_of_a_shared_container_before_and_after_a_neighbour(node, root):
+    async def shown():
+        (root / "pod.json").write_text(json.dumps({"kind": "Pod", **node.api.pods["default", "shared"]}))
+        found = await node.document("explain", "-f", str(root / "pod.json"))
+        return {one["name"]: one["sharedCpus"] for one in found["pods"][0]["containers"]}
+
+    def sent():
+        return {name: node.made("shared", name).resources.cpus or "0-15" for name in ("main", "side")}
+
+    async with node.exclusive("most-allocated") as served:
+        await node.launch(served, "shared", [Box("main", vfs=1), BACKUP])
+        await served.listed(1)
+        assert await shown() == sent() == {"main": "0-7", "side": "0-15"}
+        await node.launch(served, "database", [DATABASE])
+        assert await shown() == sent() != {"main": "0-7", "side": "0-15"}
