@@ -14,6 +14,7 @@ from numaplace.core.model.observation import Observation
 from numaplace.core.model.pci import DeviceKind
 from numaplace.core.model.pod import Container, Pod
 from numaplace.core.model.podresources import Allocatable, ContainerUse, DeviceBlock, PodUse
+from numaplace.core.model.sharing import Sharing
 from numaplace.core.placement.index import index_devices
 from numaplace.core.placement.text import why
 from numaplace.core.scheduling.labels import fit_labels
@@ -170,6 +171,18 @@ def test_a_plugin_may_not_split_a_pod_for_it():
     node = Node(TWO_BY_FOUR, used="G2", plugins={GPU: "vendor"})
     node.fails_on("G0 G1")
     assert node.ids(GPU, 2, respond=lambda call: sorted(call.available)[:2]) == "G0 G1"
+
+
+def test_a_plugin_keeps_its_choice_where_it_may_know_a_bridge_that_numaplace_does_not():
+    node = Node(TWO_BY_FOUR, used="G1 G3 G6 G7", strategy="least-allocated", plugins={GPU: "vendor"})
+    gpus = replace(node.facts.resources[GPU], sharing=Sharing(may_have_bridges=True))
+    node.facts = replace(node.facts, resources={**node.facts.resources, GPU: gpus})
+
+    def bridged_first(call):
+        return ["G4", "G5"] if {"G4", "G5"} <= set(call.available) else call.available[:2]
+
+    assert node.run("train", size=2, broken="G4", respond=bridged_first) == ["G4 G5", "G4 G5", "G0 G2"]
+    assert node.placement.worse_for
 
 
 def test_linked_gpus_count_more():
@@ -457,6 +470,18 @@ def test_a_job_that_crashes_twice_spreads_evenly_over_half_of_the_ports(others):
         assert not node.placement.worse_for
     assert node.ports(8, broken="") == [dict.fromkeys(("N4", "N5", "N6", "N7"), 2)]
     assert [one.name for one in node.placement.worse_for] == ["N0", "N1", "N2", "N3"]
+
+
+@pytest.mark.parametrize("by", ["the kubelet", "placement.policy"])
+def test_an_aligned_job_avoids_only_half_of_the_ports_of_its_numa_node(by):
+    node = PortNode(XE9680)
+    node.gpus = {"allocated": {GPU: frozenset({"G4", "G5", "G6", "G7"})}, "allocated_mask": 0b10}
+    if by == "the kubelet":
+        node.gpus["offered"] = " ".join(id_ for id_, one in node.devices[VF].items() if one.nodes == (1,))
+    else:
+        request = node.request
+        node.request = lambda *what, **more: replace(request(*what, **more), strict_mask=0b10)
+    assert node.ports(4, broken="N7")[2:] == [{"N6": 2, "N7": 2}, {"N4": 2, "N5": 2}]
 
 
 def test_vfs_do_not_crowd_onto_the_last_port_of_their_numa_node():

@@ -8,7 +8,7 @@ from random import Random
 from daemon_site import until
 from ground_truth import CPUS_PER_NODE, Container, Outcome, Pod
 from guarantee_judge import Judge
-from life_judge import LAST_ATTEMPT, can_leave, cpu_faults, crowded_ports
+from life_judge import can_leave, cpu_faults, crowded_ports, last_attempt
 from living_node import LivingNode
 
 ROUNDS = 2
@@ -58,7 +58,7 @@ class Lives:
                 broken = random.choice(sorted(ports))
             if self.faults or (attempt > crashes and broken not in ports):
                 break
-            if attempt == LAST_ATTEMPT and broken:
+            if attempt == last_attempt(self._nics) and broken:
                 self._found([f"attempt {attempt} still has the broken port {broken}"])
                 break
             await node.fail(name)
@@ -106,7 +106,9 @@ class Lives:
         faults = list(judge.guarantee(pod, outcome, twin, steered=steered, packs=node.case.packs))
         if faults and outcome and failures > 1:
             # production.md: after two failures, a Job's next pod takes other devices, even worse ones
-            faults = list(crowded_ports(self._nics, outcome["main"], others))
+            faults = list(
+                crowded_ports(self._nics, outcome["main"], others, aligns=node.case.policy != "none")
+            )
             if not faults and not await node.is_warned(pod.name):
                 faults = ["worse off after failures, without a warning"]
         await self._judge_all(f"{pod.name} {job} {_cpus_text(main)}: {judge.text(outcome)}", faults)

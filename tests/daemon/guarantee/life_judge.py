@@ -10,9 +10,6 @@ from itertools import count
 
 from ground_truth import CPUS_PER_NODE, Holding, Outcome, Pod, Pool
 
-LAST_ATTEMPT = 4
-"""placement.md: a Job leaves a broken port by its fourth attempt."""
-
 
 def cpu_faults(
     case,
@@ -21,6 +18,7 @@ def cpu_faults(
     cpusets: Mapping[str, frozenset[int]],
 ) -> Iterator[str]:
     """Each container can use its exclusive CPUs, or enough of the others."""
+    gpus = next(iter(pools.values()))
     mains = {name: pod.containers[0] for name, (pod, _) in running.items()}
     exclusive = Counter(cpu for name, one in mains.items() if one.cpus for cpu in cpusets[name])
     pool = CPUS_PER_NODE * len(case.numa_nodes) - len(exclusive)
@@ -31,24 +29,24 @@ def cpu_faults(
         elif main.cpus and len(cpus) != main.cpus:
             yield f"{name} has {len(cpus)} exclusive CPUs instead of {main.cpus}"
         elif not main.cpus:
-            devices = running[name][1]["main"].devices.items()
-            held = (
-                pools[one].devices[id_] for one, ids in devices if not pools[one].has_tickets for id_ in ids
-            )
-            # nri.md: it stays beside its devices while half of the CPUs there are shared
-            half = CPUS_PER_NODE * len({one.numa for one in held}) // 2 or pool
+            # nri.md: it stays beside its GPUs while half of the CPUs there are shared
+            ids = running[name][1]["main"].devices.get(gpus.name, ())
+            half = CPUS_PER_NODE * len({gpus.devices[id_].numa for id_ in ids}) // 2 or pool
             requested = sum(one.request for other, one in mains.items() if cpusets[other] <= cpus)
             if len(cpus) < (due := min(pool, max(requested, min(main.limit or pool, half)))):
                 yield f"{name} can use {len(cpus)} CPUs instead of {due}, of {pool} shared ones"
 
 
-def crowded_ports(nics: Pool, holding: Holding, others: Collection[Outcome]) -> Iterator[str]:
-    """A pod that avoids ports spreads its VFs over at least half of the node's ports."""
+def crowded_ports(
+    nics: Pool, holding: Holding, others: Collection[Outcome], *, aligns: bool
+) -> Iterator[str]:
+    """A pod that avoids ports spreads its VFs over at least half of those that it can get."""
     if nics.has_tickets or not (ids := holding.devices.get(nics.name)):
         return
     taken = {id_ for pod in others for one in pod.values() for id_ in one.devices.get(nics.name, ())}
-    free = Counter({one.card: 0 for one in nics.devices.values()})
-    free.update(one.card for id_, one in nics.devices.items() if id_ not in taken)
+    # placement.md: "an aligning policy still comes first"
+    nodes = {nics.devices[id_].numa for id_ in (ids if aligns else nics.devices)}
+    free = Counter(one.card for id_, one in nics.devices.items() if id_ not in taken and one.numa in nodes)
     fullest_half = sorted(free.values())[: (len(free) + 1) // 2]
     shares = (n for n in count(1) if n >= len(ids) or sum(min(n, left) for left in fullest_half) >= len(ids))
     busiest, most = max(Counter(nics.devices[id_].card for id_ in ids).values()), next(shares)
@@ -62,3 +60,8 @@ def can_leave(case, pools: Mapping[str, Pool], outcome: Outcome) -> bool:
     has_both = outcome["main"].devices.keys() >= {gpus.name, nics.name}
     # placement.md: "an aligning policy still comes first". A rail or a ticket leaves no choice.
     return has_both and case.policy == "none" and not (nics.is_rail or nics.has_tickets)
+
+
+def last_attempt(nics: Pool) -> int:
+    """placement.md: a Job leaves a broken port by its fourth attempt, or its fifth if their number is odd."""
+    return 4 + len({one.card for one in nics.devices.values()}) % 2
