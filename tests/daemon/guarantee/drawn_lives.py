@@ -49,16 +49,18 @@ class Lives:
         node, random, job = self._node, self._random, next(self._names)
         size = len(self._gpus.devices) if takes_all else random.choice((1, 2, 2, 4))
         main, crashes, broken = Container("main", self._devices(size, size)), random.randint(0, 3), None
+        attempts = []
         for attempt in count(1):
             name, outcome = await self._admit(main, job=job, failures=attempt - 1)
             if not outcome:
                 return
+            attempts.append(outcome)
             ports = self._ports(outcome)
             if attempt == 1 and not crashes and can_leave(node.case, node.pools, outcome):
                 broken = random.choice(sorted(ports))
             if self.faults or (attempt > crashes and broken not in ports):
                 break
-            if attempt == last_attempt(self._nics) and broken:
+            if broken and attempt >= last_attempt(node.pools, attempts):
                 self._found([f"attempt {attempt} still has the broken port {broken}"])
                 break
             await node.fail(name)
@@ -107,7 +109,7 @@ class Lives:
         if faults and outcome and failures > 1:
             # production.md: after two failures, a Job's next pod takes other devices, even worse ones
             faults = list(
-                crowded_ports(self._nics, outcome["main"], others, aligns=node.case.policy != "none")
+                crowded_ports(node.pools, outcome["main"], others, aligns=node.case.policy != "none")
             )
             if not faults and not await node.is_warned(pod.name):
                 faults = ["worse off after failures, without a warning"]

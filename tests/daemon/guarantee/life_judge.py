@@ -6,9 +6,13 @@ Each exception names the page that states it.
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
-from itertools import count
+from itertools import combinations, count
+from math import ceil
 
 from ground_truth import CPUS_PER_NODE, Holding, Outcome, Pod, Pool
+
+JOBS_ATTEMPTS = 7
+"""With the default ``backoffLimit``."""
 
 
 def cpu_faults(
@@ -38,9 +42,10 @@ def cpu_faults(
 
 
 def crowded_ports(
-    nics: Pool, holding: Holding, others: Collection[Outcome], *, aligns: bool
+    pools: Mapping[str, Pool], holding: Holding, others: Collection[Outcome], *, aligns: bool
 ) -> Iterator[str]:
     """A pod that avoids ports spreads its VFs over at least half of those that it can get."""
+    gpus, nics, *_ = pools.values()
     if nics.has_tickets or not (ids := holding.devices.get(nics.name)):
         return
     taken = {id_ for pod in others for one in pod.values() for id_ in one.devices.get(nics.name, ())}
@@ -49,8 +54,12 @@ def crowded_ports(
     free = Counter(one.card for id_, one in nics.devices.items() if id_ not in taken and one.numa in nodes)
     fullest_half = sorted(free.values())[: (len(free) + 1) // 2]
     shares = (n for n in count(1) if n >= len(ids) or sum(min(n, left) for left in fullest_half) >= len(ids))
-    busiest, most = max(Counter(nics.devices[id_].card for id_ in ids).values()), next(shares)
-    if busiest > most:
+    most, (port, busiest) = next(shares), Counter(nics.devices[id_].card for id_ in ids).most_common(1)[0]
+    # gpudirect.md: VFs follow their GPUs, also to a NUMA node with fewer ports than GPUs
+    [numa] = {one.numa for one in nics.devices.values() if one.card == port}
+    near_gpus = sum(gpus.devices[id_].numa == numa for id_ in holding.devices.get(gpus.name, ()))
+    near_ports = len({one.card for one in nics.devices.values() if one.numa == numa})
+    if busiest > max(most, ceil(near_gpus / near_ports)):
         yield f"{busiest} VFs are on one port, although half of the ports would need only {most} each"
 
 
@@ -62,6 +71,10 @@ def can_leave(case, pools: Mapping[str, Pool], outcome: Outcome) -> bool:
     return has_both and case.policy == "none" and not (nics.is_rail or nics.has_tickets)
 
 
-def last_attempt(nics: Pool) -> int:
-    """placement.md: a Job leaves a broken port by its fourth attempt, or its fifth if their number is odd."""
+def last_attempt(pools: Mapping[str, Pool], attempts: Collection[Outcome]) -> int:
+    """placement.md: a Job leaves a broken port "by its fourth attempt", or later in two cases."""
+    gpus, nics, *_ = pools.values()
+    cards = {frozenset(gpus.devices[id_].card for id_ in one["main"].devices[gpus.name]) for one in attempts}
+    if any(one & other for one, other in combinations(cards, 2)):
+        return JOBS_ATTEMPTS
     return 4 + len({one.card for one in nics.devices.values()}) % 2
