@@ -484,6 +484,12 @@ def test_an_aligned_job_avoids_only_half_of_the_ports_of_its_numa_node(by):
     assert node.ports(4, broken="N7")[2:] == [{"N6": 2, "N7": 2}, {"N4": 2, "N5": 2}]
 
 
+def test_vfs_that_leave_their_only_near_port_spread_evenly_beside_a_neighbour():
+    node = PortNode(["(GN) (GN)", "G (GN) G"], others="N1.0")
+    node.gpus["allocated"] = {GPU: frozenset({"G2", "G3", "G4"})}
+    assert node.ports(4, broken="N2") == [{"N2": 4}, {"N2": 4}, {"N0": 2, "N1": 2}]
+
+
 def test_vfs_do_not_crowd_onto_the_last_port_of_their_numa_node():
     node = PortNode(XE9680)
     node.gpus["allocated"] = {GPU: frozenset(f"G{n}" for n in range(3, 8))}
