@@ -37,17 +37,21 @@ class Life(Services):
         self.settle(app, replicas)
         return app
 
-    def start_job(self, pods: int) -> str:
+    def start_job(self) -> str:
         """Each index has its own back-off, so a drain delays the replacements by only 10 or 20 seconds."""
         app = unique("job")
-        spec = {"completionMode": "Indexed", "completions": pods, "parallelism": pods}
+        spec = {"completionMode": "Indexed", "completions": 1, "parallelism": 1}
         spec |= {
             "backoffLimitPerIndex": 2,
             "template": template(app, 1, nodeSelector=POOL, restartPolicy="Never"),
         }
         self.cluster.api.create(JOBS, {"metadata": {"name": app}, "spec": spec})
-        self.settle(app, pods)
+        self.settle(app, 1)
         return app
+
+    def scale_job(self, app: str, pods: int) -> None:
+        self.cluster.api.patch(f"{JOBS}/{app}", {"spec": {"completions": pods, "parallelism": pods}})
+        self.settle(app, pods)
 
     def change(self, plural: str, app: str) -> str:
         """Give the workload's template a new revision, and return it."""
@@ -121,7 +125,9 @@ def life(gated: GatedCluster) -> Iterator[Life]:
 def _live(life: Life) -> dict[tuple[str, str], tuple[int, int]]:
     """Return each workload's nodes and zones after each step. The workloads are each other's neighbours."""
     api, found = life.cluster.api, {}
-    job = life.start_job(2)
+    # Pods that arrive together on an empty cluster find no node in use, and are not packed.
+    job = life.start_job()
+    life.scale_job(job, 2)
     services = {plural: life.start(2, plural) for plural in ("deployments", "statefulsets")}
     apps = services | {"jobs": job}
 
@@ -136,8 +142,8 @@ def _live(life: Life) -> dict[tuple[str, str], tuple[int, int]]:
     note("update or retry")
     for plural, app in services.items():
         api.patch(f"{APPS}/{plural}/{app}", {"spec": {"replicas": 4}})
-    api.patch(f"{JOBS}/{job}", {"spec": {"completions": 4, "parallelism": 4}})
-    for app in apps.values():
+    life.scale_job(job, 4)
+    for app in services.values():
         life.settle(app, 4)
     note("scale-up")
     for app in apps.values():
