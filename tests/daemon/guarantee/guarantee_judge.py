@@ -153,7 +153,7 @@ class Judge:
         return costs
 
     def _is_farther(self, pod: Pod, one: Outcome, other: Outcome) -> bool:
-        """Return whether ``one`` has more NUMA nodes, or fewer pairs of GPU and NIC in some area."""
+        """Return whether ``one`` has more NUMA nodes, or fewer GPUs or NICs near each other."""
 
         def nearness(outcome):
             for holding in (outcome[container.name] for container in pod.lasting):
@@ -162,6 +162,7 @@ class Judge:
                     for area_of in AREAS.values():
                         gpus = Counter(map(area_of, self._own_gpus(holding)))
                         yield (gpus & Counter(map(area_of, nics))).total()
+                        yield sum(area_of(nic) in gpus for nic in nics)
 
         return bool(one and other) and any(map(lt, nearness(one), nearness(other), strict=True))
 
