@@ -8,6 +8,7 @@ v2 has only its own. Other programs on the machine reduce the daemon's share fur
 import json
 import os
 import statistics
+import subprocess
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -17,6 +18,7 @@ import pytest
 import yaml
 from cluster.fresh import GPU_OPERATOR, IMAGE_REPOSITORY, Fresh
 from cluster.manual import add_values, wait_until_attached
+from cluster.shell import REPOSITORY
 from cluster.testsite import NodeSite
 from harness.cpu_weights import IS_V2, shares, weight
 from harness.flows import run_one_by_one, wait_for
@@ -53,6 +55,9 @@ def busy(request: pytest.FixtureRequest, fresh_session: Fresh) -> Iterator[Busy]
     """v1 takes the node with the older kubelet, under which the daemon may raise its shares."""
     is_v1, site = request.param == "v1", fresh_session.site
     node, other = (site.other, site.node) if is_v1 else (site.node, site.other)
+    # A kubelet that creates this cgroup writes the simulated CPUs into it, which the kernel refuses.
+    script = f". {REPOSITORY}/e2e/cluster/cgroups.sh && enter_new_group /sys/fs/cgroup kubepods"
+    subprocess.run(fresh_session.large[node.name].space.command("bash", "-c", script), check=True)
     with node.kubelet_with({"cgroupsPerQOS": True}):
         yield Busy(node, other, is_v1)
 
