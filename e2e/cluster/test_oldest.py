@@ -4,7 +4,7 @@ import subprocess
 from contextlib import contextmanager
 
 import yaml
-from affinity_cases import generated
+from affinity_cases import generated, of_stateful_set
 from cluster.builds import built
 from cluster.controlplane import control_plane
 from cluster.fit_chart import printed_affinity
@@ -12,6 +12,8 @@ from cluster.helm import CHART, Helm
 from harness.pods import Container, Pod
 from harness.waiters import until
 from numaplace.core.model.names import MARKER
+from numaplace.core.scheduling import siblings
+from numaplace.core.scheduling.affinity import PREFERRED
 from opt_out_values import OPT_OUT_VALUES
 
 GROUP = "/apis/admissionregistration.k8s.io"
@@ -91,6 +93,9 @@ def test_kubernetes_1_34_compiles_and_applies_every_mutating_policy():
         until(lambda: "leftover.pack" in str(stored(pod)), "the upgraded policy")
         for manifest in map(generated, range(50)):
             assert affinity(manifest) == printed_affinity(manifest, "pack"), manifest
+        first = of_stateful_set()
+        first["metadata"]["namespace"] = "np"
+        assert affinity(first)["podAntiAffinity"] == {PREFERRED: siblings.anti_affinity_terms("chat-5d8f")}
 
         paths = ("/var/lib/kubelet/device-plugins", "/sys")
         volumes = [
