@@ -96,7 +96,7 @@ class History:
         if simulate:
             faults += judge.simulation(pod, outcome, simulated)
         if fit and fit["aligns"] != "now":
-            faults += judge.refusal(outcome.get("main"))
+            faults += judge.refusal(outcome.get("main"), policy=node.case.policy)
         elif fit and not fit["caveats"]:
             faults += judge.promise("fit", outcome.get("main"))
         if report:

@@ -95,12 +95,14 @@ class Judge:
         if holding is None or self.is_split(holding):
             yield f"{command} promised alignment"
 
-    def refusal(self, holding: Holding | None) -> Iterator[str]:
+    def refusal(self, holding: Holding | None, *, policy: str = "") -> Iterator[str]:
         """A container is split or rejected if ``fit`` found no room for it."""
         if holding is None or self.is_split(holding):
             return
         if holding.memory and holding.memory < {gpu.numa for gpu in self._own_gpus(holding)}:
             return  # fit compares with the empty node, where pinned memory is beside all the GPUs.
+        if policy == "best-effort" and len({gpu.numa for gpu in self._own_gpus(holding)}) > 1:
+            return  # commands.md: GPUs beyond the kubelet's NUMA nodes "can be aligned by chance"
         yield "fit found no room for an aligned container"
 
     def is_split(self, holding: Holding) -> bool:
