@@ -2,11 +2,10 @@
 
 import re
 import shlex
-import shutil
 
 import pytest
 import yaml
-from chart_tools import CASES, CHART, ROOT, HelmError, Rendered, helm, render
+from chart_tools import CHART, ROOT, HelmError, Rendered, helm, render
 
 PACK = {"image": {"repository": "example.com/numaplace"}, "goal": "pack"}
 OWN, CRITICAL = "numa-np-numaplace", "system-node-critical"
@@ -140,15 +139,15 @@ def test_each_release_has_a_class_of_its_own_with_an_allowed_name():
     assert not any(name.startswith("system-") for name in names)
 
 
-def reusing(release: str, goal: str, tmp_path) -> tuple[str, ...]:
-    """Return Helm's arguments for the chart with a release's defaults, as ``--reuse-values`` has it."""
-    chart = shutil.copytree(CHART, tmp_path / "numaplace")
-    shutil.copy(CASES.parent / f"released/{release}/values.yaml", chart)
-    return "template", "np", str(chart), "-n", "numa", f"--set=goal={goal},image.repository=a.example/b"
+def with_requests(goal: str) -> tuple[str, ...]:
+    """Return Helm's arguments for a daemon with requests."""
+    values = f"--set=goal={goal},image.repository=a.example/b"
+    requests = "--set=resources.requests.cpu=20m,resources.requests.memory=128Mi"
+    return "template", "np", str(CHART), "-n", "numa", values, requests
 
 
-def test_the_reused_requests_of_0_15_0_are_refused_with_a_remedy(tmp_path):
-    line = reusing("0.15.0", "pack", tmp_path)
+def test_requests_are_refused_with_a_remedy():
+    line = with_requests("pack")
     with pytest.raises(HelmError, match=r"(?s)cpu: is 20m.*memory: is 128Mi.*--reuse-values") as refusal:
         helm(*line)
     mended = Rendered(helm(*line, *printed_options(str(refusal.value))))
@@ -157,9 +156,9 @@ def test_the_reused_requests_of_0_15_0_are_refused_with_a_remedy(tmp_path):
 
 
 @pytest.mark.parametrize(("goal", "keys"), [("pack", 2), ("observe", 1), ("", 1)])
-def test_system_classes_with_requests_are_warned_of(goal, keys, tmp_path):
+def test_system_classes_with_requests_are_warned_of(goal, keys):
     classes = f"--set=priorityClassName={CRITICAL},gate.priorityClassName=system-cluster-critical"
-    line = (*reusing("0.15.0", goal, tmp_path), classes)
+    line = (*with_requests(goal), classes)
     said = warnings_of(Rendered(helm(*line)))
     assert said.count("evicts users' pods") == said.count("priorityClassName") == keys
 
