@@ -509,6 +509,22 @@ def test_a_job_leaves_a_dead_card_where_half_of_the_ports_would_divide_it(broken
     assert len(PortNode(["(GGNn) (GGNn)", "(GGNn)"]).ports(6, broken=broken)) <= 5
 
 
+def test_a_job_leaves_a_dead_card_that_has_two_of_the_three_ports():
+    assert PortNode(["(GNn)", "(GN)"]).ports(3, broken="N0 N1")[2:] == [{"N2": 3}]
+
+
+def test_a_job_keeps_half_of_the_ports_of_a_card_with_four():
+    node = PortNode(["(GGNnnn)"])
+    for _ in range(2):
+        node.fails("train", VF, 4, **node.gpus)
+    assert node.ports(4, broken="") == [{"N2": 2, "N3": 2}]
+
+
+def test_a_job_leaves_a_broken_port_whose_neighbour_it_cannot_do_without():
+    node = PortNode(["(GN)", "(GN)"], others=" ".join(f"N1.{n}" for n in range(7)))
+    assert node.ports(2, broken="N1")[2:] == [{"N0": 2}]
+
+
 def test_a_retry_that_loses_nothing_is_not_reported_as_worse():
     node = Node(["(GNN)"])
     for _ in range(2):
