@@ -71,6 +71,22 @@ def test_successes_end_each_kind_but_those_that_they_say_nothing_about():
     }
 
 
+def test_successes_for_one_resource_hide_no_lasting_fault_of_another():
+    now = 0
+    metrics = Metrics(version="1", clock=lambda: now)
+    for _ in range(30):
+        metrics.fell_back("a/gpu", strategy=Strategy.NONE, reason=FallbackReason.DEADLINE, duration_seconds=1)
+        metrics.decided(
+            "a/vf",
+            strategy=Strategy.NONE,
+            outcome=PlacementOutcome.ALL,
+            score_decided=False,
+            duration_seconds=0,
+        )
+        now += 4 * SECONDS["h"]
+    assert metrics.incidents.current() == {Fault("fallback", "deadline", "a/gpu"): 30}
+
+
 def test_only_an_accepted_reload_ends_them_all():
     metrics = troubled()
     metrics.reloaded(ReloadResult.REFUSED)

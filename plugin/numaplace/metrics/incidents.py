@@ -65,7 +65,7 @@ class Episode[Cause: Hashable]:
 
 
 class IncidentKind(StrEnum):
-    """The operation that has failed. Each kind has its own episode."""
+    """The operation that has failed."""
 
     FALLBACK = "fallback"
     BUG = "bug"
@@ -94,25 +94,27 @@ class Fault(NamedTuple):
 
 
 class IncidentLog:
-    """An episode for each kind of fault. Its methods are called on the event loop."""
+    """An episode for each kind of fault and resource. Its methods are called on the event loop.
+
+    A pod's successful decision for its VFs says nothing about the decisions for its GPUs.
+    """
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
         self.clear()
 
     def clear(self) -> None:
-        self._episodes = {
-            kind: Episode[Fault](
-                self._clock, memory_seconds=WEEK_SECONDS if kind in _UNTIL_FIXED else HOUR_SECONDS
-            )
-            for kind in IncidentKind
-        }
+        self._episodes: dict[tuple[IncidentKind, str], Episode[Fault]] = {}
 
     def failed(self, kind: IncidentKind, reason: str = "", resource: str = "") -> None:
-        self._episodes[kind].failed(Fault(kind, reason, resource))
+        if (kind, resource) not in self._episodes:
+            memory_seconds = WEEK_SECONDS if kind in _UNTIL_FIXED else HOUR_SECONDS
+            self._episodes[kind, resource] = Episode(self._clock, memory_seconds=memory_seconds)
+        self._episodes[kind, resource].failed(Fault(kind, reason, resource))
 
-    def succeeded(self, kind: IncidentKind) -> None:
-        self._episodes[kind].succeeded()
+    def succeeded(self, kind: IncidentKind, resource: str = "") -> None:
+        if episode := self._episodes.get((kind, resource)):
+            episode.succeeded()
 
     def current(self) -> Counter[Fault]:
         return Counter(fault for episode in self._episodes.values() for fault in episode.causes())

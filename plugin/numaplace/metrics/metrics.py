@@ -233,11 +233,11 @@ class Metrics:
         If the daemon decided without the current allocation state, ``degraded`` says why.
         """
         if degraded is None:
-            self.incidents.succeeded(IncidentKind.FALLBACK)
+            self.incidents.succeeded(IncidentKind.FALLBACK, resource)
         else:
             self._count_fallback(resource, degraded)
         if duration_seconds < _PROMPT_SECONDS:
-            self.incidents.succeeded(IncidentKind.STARVED)
+            self.incidents.succeeded(IncidentKind.STARVED, resource)
         self._decisions.at(resource, strategy, outcome).inc()
         self._durations.at(resource).observe(duration_seconds)
         if score_decided:
