@@ -190,6 +190,25 @@ async def test_later_neighbours_do_not_squeeze_a_shared_container_and_it_returns
         await until(lambda: cpus(node, gpu) == HOME[numa])
 
 
+async def limited(node, name, limit):
+    """A Burstable pod with a GPU."""
+    admission = await node.site.kubelet.admit(spec := pod(name, {GPU: 1}))
+    sandbox = replace(node.sandbox(spec, admission), cgroup_parent="/kubepods/burstable/x")
+    node.runtime.pods[sandbox.id] = sandbox
+    return await node.start(sandbox, "main", Resources(512, limit * 100_000, 100_000))
+
+
+async def test_after_a_rolling_update_the_new_pod_runs_beside_its_gpu(node):
+    async with node.serving("exclusive", strategy="most-allocated"):
+        trainer = await whole(node, "trainer", 5, {GPU: 1})
+        [numa] = node.numa_nodes("trainer")
+        near = HOME[numa] - cpus(node, trainer)
+        old, new = await limited(node, "old", 2), await limited(node, "new", 2)
+        assert (cpus(node, old), cpus(node, new)) == (near, ALL - cpus(node, trainer))
+        await node.runtime.stop_container(old.id)
+        assert cpus(node, new) == near
+
+
 async def test_cpus_stay_shared_until_their_container_comes(node: Node) -> None:
     """A kubelet that restarts may refuse the pod after all, and the runtime never hears of it."""
     node.site.pods_api = True
