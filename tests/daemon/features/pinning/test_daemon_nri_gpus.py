@@ -170,6 +170,34 @@ async def test_only_the_container_whose_manifest_sets_all_gets_no_update(node, o
     assert main.id not in node.runtime.updated
 
 
+async def test_a_limit_of_the_pod_that_fits_keeps_its_container_beside_its_gpu(node):
+    api, spec = FakeApiServer(), manifest(main=[])
+    spec["spec"]["resources"] = {"requests": {"cpu": "1"}, "limits": {"cpu": "2"}}
+    api.put(spec)
+    with api.serving():
+        async with node.serving("exclusive", env=env_of(node.site, api)) as served:
+            await until(lambda: served.node.services.cluster.specs.pods)
+            exclusive = await node.databases()
+            made = await node.launch("gpu", gpus=1, cpus=2, sandbox={"uid": "uid-gpu"}, path=CGROUPFS)
+            [numa] = node.numa_nodes("gpu")
+            assert node.cpus(made) == set(range(8 * numa, 8 * numa + 8)) - exclusive
+
+
+async def test_follow_returns_all_cpus_to_a_container_whose_spec_arrives_late(node):
+    api = FakeApiServer()
+    async with node.serving("exclusive"):
+        exclusive = await node.databases()
+        main, sidecar = await launch_with_sidecar(node)
+    assert node.cpus(sidecar) == ALL - exclusive
+    with api.serving():
+        async with node.serving("follow", env=env_of(node.site, api)) as served:
+            assert await reported(served) == [("gpu", "gpu-at-risk")] * 2
+            api.put(manifest(main=[{"name": "NVIDIA_VISIBLE_DEVICES", "value": "all"}], sidecar=[]))
+            await until(lambda: node.cpus(sidecar) == ALL)
+            assert await reported(served) == [("gpu", "gpu-at-risk")]
+    assert main.id not in node.runtime.updated
+
+
 async def test_an_exporter_is_safe_on_a_node_without_gpus(node):
     node.site.resources = ()
     for gpu in [*node.site.host.tree.path("proc/driver/nvidia/gpus").iterdir()]:
