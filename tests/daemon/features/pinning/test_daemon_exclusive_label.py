@@ -17,7 +17,7 @@ from doubles.apiserver import FakeApiServer
 from doubles.runtime import FakeRuntime
 from nri_site import PATIENT_RUNTIME, Node
 from numaplace.adapters.host.host import parse_cpulist
-from numaplace.adapters.nri.values import Resources
+from numaplace.adapters.nri.values import GpuRequest, Resources
 from numaplace.api.state import State
 from numaplace.cli.console import Console
 from numaplace.cli.main import main
@@ -389,3 +389,18 @@ async def test_explain_shows_the_cpus_of_a_shared_container_before_and_after_a_n
         assert await shown() == sent() == {"main": "0-7", "side": "0-15"}
         await node.launch(served, "database", [DATABASE])
         assert await shown() == sent() != {"main": "0-7", "side": "0-15"}
+
+
+async def test_explain_shows_no_shared_cpus_for_a_container_that_gets_no_updates(node, root):
+    async with node.exclusive() as served:
+        await node.launch(served, "exporter", [BACKUP])
+        sandbox = node.runtime.pods["sandbox-exporter"]
+        await node.runtime.stop_container(node.made("exporter", "side").id)
+        hook = {"gpus": GpuRequest("0"), "cgroups_path": "kubepods.slice:cri-containerd:1"}
+        made = await node.start(sandbox, "side", BACKUP.cgroup, **hook)
+        await node.launch(served, "database", [DATABASE])
+        await served.listed(2)
+        (root / "pod.json").write_text(json.dumps({"kind": "Pod", **node.api.pods["default", "exporter"]}))
+        found = await node.document("explain", "-f", str(root / "pod.json"))
+    assert not node.now(made).cpus
+    assert [one["sharedCpus"] for one in found["pods"][0]["containers"]] == [""]
