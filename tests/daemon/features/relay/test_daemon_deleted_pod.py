@@ -86,6 +86,9 @@ async def test_without_a_replacement_the_kubelet_notices_the_plugins_exit(node, 
         await until(lambda: len(served.node.services.cluster.specs.pods) == 2)
         await served.node.drain()
     assert not record_files(node.kubelet.device_plugins_dir)
+    # A first list that the kubelet reads only after the exit would bring the devices back.
+    await until(lambda: opened_streams(plugin) == 2, "the stream of the hand-back")
+    await node.site.admit("alone", {GPU: 1})
     await plugin.kill()
     await until(lambda: not node.kubelet.allocatable(GPU))
 
