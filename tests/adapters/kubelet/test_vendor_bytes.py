@@ -72,7 +72,7 @@ async def plugin(short_dir: Path) -> AsyncIterator[tuple[Raw, VendorConnection]]
     server.add_generic_rpc_handlers((method_handlers_generic_handler("v1beta1.DevicePlugin", handlers),))
     server.add_insecure_port(unix_target(short_dir / "vendor.sock"))
     async with serving(server):
-        connection = VendorConnection(short_dir / "vendor.sock")
+        connection = VendorConnection(short_dir / "vendor.sock", connect_seconds=60)
         try:
             yield raw, connection
         finally:

@@ -35,7 +35,6 @@ _CLIENT: _Options = (
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.enable_http_proxy", 0),
     ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 2000),
     ("grpc.max_reconnect_backoff_ms", 1000),
 )
 
@@ -52,10 +51,14 @@ def unix_target(path: str | os.PathLike[str]) -> str:
 
 
 def open_channel(
-    path: str | os.PathLike[str], *, receive_limit_bytes: int = RECEIVE_LIMIT_BYTES
+    path: str | os.PathLike[str],
+    *,
+    receive_limit_bytes: int = RECEIVE_LIMIT_BYTES,
+    connect_seconds: float = 2.0,
 ) -> aio.Channel:
     """Return a channel that connects at its first call; raise ``InputError`` if the path is too long."""
-    return aio.insecure_channel(unix_target(path), options=(*_CLIENT, *_limits(receive_limit_bytes)))
+    attempt = "grpc.min_reconnect_backoff_ms", round(1000 * connect_seconds)
+    return aio.insecure_channel(unix_target(path), options=(*_CLIENT, attempt, *_limits(receive_limit_bytes)))
 
 
 def new_server(*, streams_per_connection: int | None = None) -> aio.Server:

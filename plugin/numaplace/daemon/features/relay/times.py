@@ -29,7 +29,10 @@ class RelayTimes:
     slow: float = 3.0
     """A call that takes longer is reported, and numaplace probes whether the plugin still responds."""
     silent: float = 60.0
-    """If a plugin is unresponsive for this long, the waiting pod is rejected and other admissions go on."""
+    """If a plugin is unresponsive for this long, the waiting pod is rejected and other admissions go on.
+
+    An attempt to connect also ends then.
+    """
     call: float = 300.0
     """The timeout of Allocate and PreStartContainer while the plugin still responds to probes.
 

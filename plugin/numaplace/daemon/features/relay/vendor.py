@@ -77,7 +77,7 @@ class Vendor:
         self.connected_at = context.clock()
         self._ids: Ids = NO_IDS
         self._changed = Signal()
-        self._on_change = on_change
+        self.on_change = on_change
         self._context = context
         self._connection: VendorConnection | None = None
         self._tasks: set[asyncio.Task[object]] = set()
@@ -128,17 +128,17 @@ class Vendor:
             raise PeerError(self.ended, code="UNAVAILABLE")
         self.connected_at = self._context.clock()
 
-    async def attach(self, *, registered_as: ResourceName | None) -> None:
+    async def attach(self, *, registered_as: ResourceName | None, timeout_seconds: float) -> None:
         """Connect without opening a stream. The caller provides the devices through ``put``.
 
         For a socket in ``plugins_registry``, ``registered_as`` is the resource that GetInfo must report.
         Raises ``PeerError`` if the socket does not respond as such a device plugin.
         """
-        connection, limit_seconds = self._dial(), self._context.times.connect
+        connection = self._dial()
         try:
             if registered_as is not None:
-                _require_resource(await connection.info(timeout_seconds=limit_seconds), registered_as)
-            self.options = await connection.options(timeout_seconds=limit_seconds)
+                _require_resource(await connection.info(timeout_seconds=timeout_seconds), registered_as)
+            self.options = await connection.options(timeout_seconds=timeout_seconds)
         except BaseException:
             await self.close()
             raise
@@ -152,7 +152,7 @@ class Vendor:
         # process could be mistaken for a connection to the new process.
         self.identity = socket_identity(self.socket)
         try:
-            self._connection = VendorConnection(self.socket)
+            self._connection = VendorConnection(self.socket, connect_seconds=self._context.times.silent)
         except OSError as error:
             raise PeerError(f"{self.socket}: {error.strerror or error}", code="UNAVAILABLE") from error
         return self._connection
@@ -167,7 +167,7 @@ class Vendor:
                 await connection.disconnected()
                 if socket_identity(self.socket) != self.identity:
                     return
-                await connection.options(timeout_seconds=self._context.times.connect)
+                await connection.options(timeout_seconds=self._context.times.silent)
         finally:
             self._end("the plugin has stopped serving")
 
@@ -333,7 +333,7 @@ class Vendor:
 
     def _notify(self) -> None:
         self._changed.notify()
-        self._on_change(self)
+        self.on_change(self)
 
     def _start[T](self, run: Awaitable[T]) -> asyncio.Task[T]:
         task = asyncio.ensure_future(run)

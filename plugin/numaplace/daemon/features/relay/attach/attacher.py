@@ -39,7 +39,6 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from numaplace.adapters.kubelet.api import deviceplugin_pb2 as pb
 from numaplace.adapters.kubelet.attach_records import RecordFile, new_record
 from numaplace.adapters.kubelet.channel import to_the_end
 from numaplace.adapters.kubelet.connections import closed_connections
@@ -66,6 +65,7 @@ from numaplace.core.model.podresources import Allocatable
 from numaplace.core.model.text import listed
 from numaplace.daemon.features.relay.attach.attached import AttachedPlugin
 from numaplace.daemon.features.relay.attach.crash_loop import RECORD, STABLE_SECONDS, CrashLoop
+from numaplace.daemon.features.relay.attach.dials import Dials
 from numaplace.daemon.features.relay.attach.find import healthy_devices
 from numaplace.daemon.features.relay.attach.starts import PluginStarts
 from numaplace.daemon.features.relay.attach.survey import Survey, take_survey
@@ -161,6 +161,7 @@ class Attacher:
         self._attached: dict[ResourceName, tuple[AttachedPlugin, asyncio.Task[None]]] = {}
         self._refused: dict[ResourceName, _Refusal] = {}
         self._starts = PluginStarts(self._clock)
+        self._dials = Dials(context.vendors)
         self._due = asyncio.Event()
         self._retry = False
         self._obstacles: Mapping[ResourceName, UnattachedResource] = {}
@@ -215,6 +216,7 @@ class Attacher:
                 self._leave_where_due()
                 await self._leave_disconnected_plugins()
                 self._crash_loop.clear_if_stable()
+                await self._dials.close(only_abandoned=True)
                 if self._due.is_set() or self._retry or self._scan_inputs() != last_inputs:
                     await self._pause_before_scan(pace)
                     self._due.clear()
@@ -226,6 +228,7 @@ class Attacher:
                 directories.unfollow(directory, self.wake)
             self._obstacles = {}
             await end_tasks([task for _, task in self._attached.values()])
+            await self._dials.close()
 
     async def _pause_before_scan(self, pace: TokenBucket) -> None:
         await asyncio.sleep(SETTLE_SECONDS)
@@ -509,23 +512,13 @@ class Attacher:
             names = listed(path.name for path in survey.surplus)
             reason = f"the node has more plugins than resources, so a second plugin may serve it: {names}"
             return Obstacle(NotAttached.SOCKET_UNCERTAIN, reason)
-        resource = None
-
-        def changed(vendor: Vendor) -> None:
-            if resource is not None:
-                if vendor.ended:
-                    self._find_successor(plugin)
-                    plugin.front.end(vendor.ended, at_once=plugin.successor is None)
-                self._report.answering(name, vendor)
-                resource.changed.notify()
-
-        vendor = Vendor(socket, pb.DevicePluginOptions(), self._context.vendors, on_change=changed)
-        plugin = AttachedPlugin(name, vendor, self._report, kubelet=kubelet, survey=survey, clock=self._clock)
+        registered_as = name if socket.parent == self._directories[1] else None
         try:
-            await vendor.attach(registered_as=name if socket.parent == self._directories[1] else None)
+            vendor = await self._dials.connected(socket, registered_as=registered_as)
         except PeerError as error:
             self._retry = True
             return Obstacle(NotAttached.UNREACHABLE, str(error))
+        plugin = AttachedPlugin(name, vendor, self._report, kubelet=kubelet, survey=survey, clock=self._clock)
         plugin.take(devices)
         if not (facts := self._context.kubelet()).falls_back:
             plugin.front.record = new_record(
@@ -539,6 +532,15 @@ class Attacher:
         if not self._is_wanted(name) or (resource := self._relay.attach(plugin)) is None:
             await vendor.close()
             return Obstacle(NotAttached.LIMIT, "the relay has reached its limit of resources")
+
+        def changed(vendor: Vendor) -> None:
+            if vendor.ended:
+                self._find_successor(plugin)
+                plugin.front.end(vendor.ended, at_once=plugin.successor is None)
+            self._report.answering(name, vendor)
+            resource.changed.notify()
+
+        vendor.on_change = changed
         self._crash_loop.attaching()
         self._report.attached(name, vendor, sees_connection=bool(survey.connections))
         self._attached[name] = plugin, asyncio.create_task(self._stay_attached(plugin, resource))

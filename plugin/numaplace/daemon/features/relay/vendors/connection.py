@@ -37,11 +37,13 @@ class VendorConnection:
     The constructor raises ``OSError`` if the socket's directory does not exist.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, *, connect_seconds: float) -> None:
         self._name = path.name
         with ExitStack() as stack:
             reachable = stack.enter_context(reachable_path(path))
-            self._channel = open_channel(reachable, receive_limit_bytes=LARGEST_LIST_BYTES)
+            self._channel = open_channel(
+                reachable, receive_limit_bytes=LARGEST_LIST_BYTES, connect_seconds=connect_seconds
+            )
             self._open = stack.pop_all()
         self._calls: dict[str, aio.UnaryUnaryMultiCallable[Message, bytes]] = {
             name: self._channel.unary_unary(_SERVICE + name, request_serializer=serialise) for name in _CALLS
