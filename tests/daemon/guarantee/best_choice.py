@@ -36,7 +36,8 @@ class BestChoice:
         for container in pod.containers if outcome else ():
             holding = outcome[container.name]
             if container.role != "init":
-                yield from self._better_choice(holding, taken=taken, reused=reused)
+                later = pod.containers[-1].devices if container is not pod.containers[-1] else {}
+                yield from self._better_choice(holding, taken=taken, reused=reused, later=later)
                 taken |= self._ids(holding)
             elif container.devices != pod.containers[-1].devices:
                 # gpudirect.md: the kubelet picks reused devices without a call
@@ -45,7 +46,9 @@ class BestChoice:
     def _ids(self, holding: Holding) -> set[str]:
         return {id_ for name in self._pools for id_ in holding.devices.get(name, ())}
 
-    def _better_choice(self, holding: Holding, *, taken: set[str], reused: set[str]) -> Iterator[str]:
+    def _better_choice(
+        self, holding: Holding, *, taken: set[str], reused: set[str], later: Mapping[str, int]
+    ) -> Iterator[str]:
         pools = [pool for name, pool in self._pools.items() if name in holding.devices]
         if not pools or pools[0].way == "direct":
             return  # gpudirect.md: without the relay, a VF follows "only if the GPU is allocated first"
@@ -62,7 +65,14 @@ class BestChoice:
         chosen = holding.devices[leading.name]
         offer = self._offer(leading, chosen, taken)
         costs = _costs(leading, chosen, held, available=held)
+
+        def leaves_room(ids: list[str]) -> bool:
+            rest = _numa_nodes(leading, [id_ for id_ in offer if id_ not in ids])
+            return max(rest.values(), default=0) >= later.get(leading.name, 0)
+
         for ids in _distinct_sets(leading, offer, len(chosen), required=reused.intersection(chosen)):
+            if leaves_room(chosen) and not leaves_room(ids):
+                continue  # placement.md: "Room for a later container"
             theirs = _costs(leading, ids, held, available=free)
             if any(theirs[name] > costs[name] for name in costs):
                 continue
