@@ -53,6 +53,9 @@ class Judge:
             theirs = self._costs(pod, alone)
             if theirs["GPUs without a near NIC"] > costs["GPUs without a near NIC"]:
                 theirs["NUMA nodes"] = costs["NUMA nodes"]  # production.md: "its GPUs follow the NICs"
+            if theirs["NUMA nodes of GPUs"] > costs["NUMA nodes of GPUs"]:
+                # production.md: GPUs are "not split to bring one of them beside a NIC"
+                theirs["GPUs without a near NIC"] = costs["GPUs without a near NIC"]
             if self._is_farther(pod, alone, outcome):
                 theirs[BUSIEST] = costs[BUSIEST]  # gpudirect.md: a near port comes before a further port
             # production.md: several shares "come from different cards"
