@@ -35,11 +35,13 @@ class Served(Protocol):
 class CallStart:
     """The time at which a call began, and a function that waits for the PodResources List requested then.
 
-    ``live_list`` is ``None`` if no List was requested.
+    ``live_list`` is ``None`` if no List was requested. ``is_only_resource`` says that none is needed, because
+    the pod's turn shows that it requests no other devices.
     """
 
     at_seconds: float
     live_list: LiveList | None
+    is_only_resource: bool = False
 
 
 @dataclass(frozen=True, slots=True)
