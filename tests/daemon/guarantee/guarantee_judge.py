@@ -9,7 +9,7 @@ from itertools import combinations, islice
 from operator import lt
 
 from best_choice import AREAS
-from ground_truth import CPUS_PER_NODE, RESERVED_CPU, Hardware, Holding, Outcome, Pod, Pool
+from ground_truth import CPUS_PER_NODE, RESERVED_CPU, Container, Hardware, Holding, Outcome, Pod, Pool
 
 TWIN_RUNS, TOLERATED_RUNS = 40, 10
 """The number of runs of the twin (the kubelet without numaplace), and how many may be no better.
@@ -20,6 +20,10 @@ better in three runs of four.
 
 BUSIEST = "further VFs on its busiest port"
 GPU_COSTS = ("rejections", "NUMA nodes of GPUs", "GPUs without an NVLink", "other users of its cards")
+
+
+def _have_one_resource(containers: Collection[Container]) -> bool:
+    return any(one.devices.keys() & other.devices.keys() for one, other in combinations(containers, 2))
 
 
 class Judge:
@@ -38,6 +42,7 @@ class Judge:
         costs = self._costs(pod, outcome)
         if steered:
             del costs["GPUs without an NVLink"]  # steering.md: "may have had better-linked GPUs"
+            del costs[BUSIEST]  # steering.md: "The score ignores ports"
         if self._has_failures:
             del costs["other users of its cards"]  # placement.md: the next requests "can get a busier card"
         first, main = pod.containers[0], pod.containers[-1]
@@ -49,6 +54,9 @@ class Judge:
         if outcome and self._gpus.way == "direct" and self._requested_gpus(pod):
             return  # The GPUs are random. gpudirect.md: a VF follows "only if the GPU is allocated first"
         suspects, no_better = {name for name in costs if costs[name]}, Counter()
+        if _have_one_resource(pod.lasting):
+            # production.md: an earlier container "can take a later one's best devices"
+            suspects &= {"rejections", "NUMA nodes of GPUs", "NUMA nodes"}
         for alone in islice(twin, TWIN_RUNS):
             theirs = self._costs(pod, alone)
             if theirs["GPUs without a near NIC"] > costs["GPUs without a near NIC"]:
@@ -73,6 +81,9 @@ class Judge:
         if gpus and self._gpus.way == "direct":
             return  # simulate.md: the kubelet "takes random ones"
         real, model = self._costs(pod, outcome), self._costs(pod, simulated)
+        if _have_one_resource(pod.lasting):
+            # A scenario does not say which VF was freed last. That tie decides the later container's ports.
+            real[BUSIEST] = model[BUSIEST]
         if gpus > 1 and (self._gpus.has_preference or self._gpus.has_shares):
             # The stand-ins break ties between sets in their own way, and the other resources follow.
             # gpudirect.md: "several shares of cards may miss their nearest NICs", by the kubelet's order
@@ -104,8 +115,9 @@ class Judge:
             return
         if holding.memory and holding.memory < {gpu.numa for gpu in self._own_gpus(holding)}:
             return  # fit compares with the empty node, where pinned memory is beside all the GPUs.
-        if policy == "best-effort" and len({gpu.numa for gpu in self._own_gpus(holding)}) > 1:
-            return  # commands.md: GPUs beyond the kubelet's NUMA nodes "can be aligned by chance"
+        numa_nodes = {one.numa for some in self._devices(holding).values() for one in some}
+        if policy == "best-effort" and len(numa_nodes) > 1:
+            return  # commands.md: devices beyond the kubelet's NUMA nodes "can be aligned by chance"
         yield "fit found no room for an aligned container"
 
     def is_split(self, holding: Holding) -> bool:
