@@ -45,7 +45,10 @@ class RelayTimes:
     The kubelet has no timeout for this call, and NVIDIA's plugin can need 16 to 30 s.
     """
     connect: float = 5.0
-    """The timeout of GetDevicePluginOptions, and of the wait for the first device list."""
+    """The timeout of GetDevicePluginOptions, and of the wait for the first device list.
+
+    A scan waits this long for a plugin, and then leaves the attempt running (``attach.dials``).
+    """
     empty_first: float = 6.0
     """How long an empty first device list is held back.
 

@@ -128,13 +128,15 @@ class Vendor:
             raise PeerError(self.ended, code="UNAVAILABLE")
         self.connected_at = self._context.clock()
 
-    async def attach(self, *, registered_as: ResourceName | None, timeout_seconds: float) -> None:
+    async def attach(self, *, registered_as: ResourceName | None, is_patient: bool = False) -> None:
         """Connect without opening a stream. The caller provides the devices through ``put``.
 
         For a socket in ``plugins_registry``, ``registered_as`` is the resource that GetInfo must report.
-        Raises ``PeerError`` if the socket does not respond as such a device plugin.
+        Raises ``PeerError`` if the socket does not respond as such a device plugin. ``is_patient`` allows it
+        more time, and is for callers that no pod waits for.
         """
-        connection = self._dial()
+        connection, times = self._dial(), self._context.times
+        timeout_seconds = times.silent if is_patient else times.connect
         try:
             if registered_as is not None:
                 _require_resource(await connection.info(timeout_seconds=timeout_seconds), registered_as)

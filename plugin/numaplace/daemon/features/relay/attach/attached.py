@@ -22,8 +22,6 @@ from numaplace.util.errors import PeerError
 
 LAST_CHOICE_SECONDS = 2.0
 """How long calls still wait for the plugin's preference after numaplace has begun to detach."""
-SUCCESSOR_SECONDS = 5.0
-"""How long a pod waits for the connection to the plugin's next process."""
 
 
 class AttachedPlugin:
@@ -115,7 +113,7 @@ class AttachedPlugin:
                 raise
         async with self._connecting:
             if not (self.successor.lives or self.successor.ended):
-                await self.successor.attach(registered_as=None, timeout_seconds=SUCCESSOR_SECONDS)
+                await self.successor.attach(registered_as=None)
         return await use(self.successor)
 
     async def close(self) -> None:

@@ -31,13 +31,13 @@ class Dials:
 
     async def connected(self, socket: Path, *, registered_as: ResourceName | None) -> Vendor:
         """Return the connected plugin, which the caller must close. After a ``PeerError``, call again."""
-        key, times = (socket, socket_identity(socket)), self._context.times
+        key = socket, socket_identity(socket)
         if key not in self._open:
             vendor = Vendor(socket, pb.DevicePluginOptions(), self._context, on_change=lambda _: None)
-            attempt = vendor.attach(registered_as=registered_as, timeout_seconds=times.silent)
+            attempt = vendor.attach(registered_as=registered_as, is_patient=True)
             self._open[key] = _Dial(vendor, asyncio.create_task(attempt))
         vendor, task = self._open[key]
-        await asyncio.wait({task}, timeout=times.connect)
+        await asyncio.wait({task}, timeout=self._context.times.connect)
         if not task.done():
             raise PeerError(f"{socket.name} has not responded yet", code="DEADLINE_EXCEEDED")
         del self._open[key]
