@@ -21,7 +21,11 @@ def test_spread_leaves_the_emptier_numa_node_to_the_larger_container(kind):
     assert why(placement) == "NUMA 0 leaves room for a later container of the pod"
 
 
-def test_that_counts_more_than_a_nearer_nic():
+def test_a_container_stays_beside_its_exclusive_cpus():
+    assert first_of(1, 3, ContainerKind.SIDECAR, cpu_mask=0b10).ids == ("G4",)
+
+
+def test_the_room_counts_more_than_a_nearer_nic():
     placement = first_of(1, 3, ContainerKind.APP, layout=("G G G G N", "(GN) G G G"), pending={VF: 1})
     assert placement.ids == ("G1",)
 
