@@ -1,6 +1,6 @@
 # The image of the daemon. From a checkout:
 #
-#   docker build --platform linux/amd64 -t registry.example.com/numaplace:0.16.0 .
+#   docker build --platform linux/amd64 -t registry.example.com/numaplace:0.17.0 .
 #
 # Another base, by digest or from a mirror, needs Python 3.15 with venv in both stages:
 #
@@ -59,7 +59,7 @@ RUN python3 -B -m compileall -q -f --invalidation-mode unchecked-hash -x '/(test
 
 FROM base
 ARG BASE
-ARG VERSION=0.16.0
+ARG VERSION=0.17.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="numaplace" \
       org.opencontainers.image.description="A Kubernetes device plugin that puts SR-IOV VFs and GPUs on the right NUMA node" \

@@ -56,7 +56,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: numaplace
-          image: registry.example.com/numaplace:0.16.0
+          image: registry.example.com/numaplace:0.17.0
           args: [run, --config, /etc/numaplace/config.yaml]
           ports:
             - {name: http, containerPort: 9477}

@@ -15,4 +15,4 @@ The plugin needs only kubectl and the standard library of Python 3.9, and import
     records/              the few fields that the plugin keeps of each Kubernetes object
 """
 
-__version__ = "0.16.0"
+__version__ = "0.17.0"

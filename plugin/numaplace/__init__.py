@@ -1,3 +1,3 @@
 """numaplace: puts SR-IOV VFs and GPUs on the right NUMA node of a Kubernetes worker."""
 
-__version__ = "0.16.0"
+__version__ = "0.17.0"
