@@ -27,7 +27,7 @@ from numaplace.cli.output.measures import GPU_HEADINGS, gpus_document, gpus_text
 from numaplace.cli.output.table import NOTHING, filled, render_table
 from numaplace.core.explain.evictions import held_by
 from numaplace.core.explain.room import Room, find_room
-from numaplace.core.model.located import kinds_of, packable_gpus
+from numaplace.core.model.located import kinds_of
 from numaplace.core.model.mask import nodes_of, width
 from numaplace.core.model.names import Amounts, PodKey, ResourceName
 from numaplace.core.model.podresources import ids_by_resource
@@ -191,15 +191,11 @@ def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequen
     if sum(map(bool, each)) == 1:
         return True
     is_unaligned = view.policy is not None and view.policy.name is PolicyName.NONE and not view.nri
-    competes = sum(not one.keys().isdisjoint(packable_gpus(view.located)) for one in each) > 1
-    if (
-        is_unaligned
-        and competes
-        and found.container.cpus
-        and len(ids_by_resource(found.container.devices)) > 1
-    ):
-        # Another container of the pod may take the last GPU that is near a NIC. This container's GPU is then
-        # chosen near another NIC, possibly on another NUMA node, but its CPUs do not move with the GPU.
+    resources = ids_by_resource(found.container.devices)
+    competes = sum(not one.keys().isdisjoint(resources) for one in each) > 1
+    if is_unaligned and competes and found.container.cpus and len(resources) > 1:
+        # Another container of the pod may take the GPU or the NIC of the last near pair. This container then
+        # gets another pair, possibly on another NUMA node, but its CPUs do not move with it.
         return False
     whole_pod, gone = sum(each, Counter[ResourceName]()), {found.pod.key, *leaving}
     room = find_room(view, whole_pod, but=gone)
