@@ -6,6 +6,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
+from numaplace.core.model.mask import nodes_of
 from numaplace.core.model.pci import GPUDIRECT
 from numaplace.core.placement.call import DeviceRequest, PlacementContext
 from numaplace.core.placement.matching import Network, best_followers
@@ -31,6 +32,8 @@ def pick_near_gpus(
 ) -> tuple[Picked, MaskChoice]:
     """Take the devices that match the leaders best, even if they are not on the chosen NUMA nodes."""
     index, located, must_include = context.index, context.located, request.must_include
+    # Distinct ports can lie beyond ``nodes``. Those beside the CPUs add no NUMA node to the container.
+    nodes = (*nodes, *nodes_of(request.requester.cpu_mask))
     by_port = ports_in_order(located.by_port(request.available), nodes=nodes, freed_at=context.freed_at)
     aligned = {port: ids for port, ids in by_port.items() if port.mask & request.strict_mask}
     if sum(map(len, aligned.values())) + len(must_include) >= request.size:
