@@ -5,6 +5,7 @@ Each check yields a sentence for each fault. Each exception names the page that 
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from itertools import combinations, islice
 from operator import lt
 
@@ -64,6 +65,9 @@ class Judge:
             if theirs["NUMA nodes of GPUs"] > costs["NUMA nodes of GPUs"]:
                 # production.md: GPUs are "not split to bring one of them beside a NIC"
                 theirs["GPUs without a near NIC"] = costs["GPUs without a near NIC"]
+            if self._first_loses_its_nic(pod, alone, outcome):
+                # production.md: an earlier container leaves room only "without exclusive CPUs"
+                theirs["NUMA nodes of GPUs"] = costs["NUMA nodes of GPUs"]
             if self._is_farther(pod, alone, outcome):
                 theirs[BUSIEST] = costs[BUSIEST]  # gpudirect.md: a near port comes before a further port
             # production.md: several shares "come from different cards"
@@ -168,6 +172,14 @@ class Judge:
                     costs["GPUs without a near NIC"] += max(min(len(gpus), len(nics)) - near, 0)
                     costs[BUSIEST] += max(Counter(nic.card for nic in nics).values()) - 1
         return costs
+
+    def _first_loses_its_nic(self, pod: Pod, one: Outcome, other: Outcome) -> bool:
+        """Return whether a first container with exclusive CPUs has fewer near NICs in ``one``."""
+        first = pod.lasting[0]
+        if not (one and other and other[first.name].cpus and _have_one_resource(pod.lasting)):
+            return False
+        far = [self._costs(replace(pod, containers=(first,)), outcome) for outcome in (one, other)]
+        return far[0]["GPUs without a near NIC"] > far[1]["GPUs without a near NIC"]
 
     def _is_farther(self, pod: Pod, one: Outcome, other: Outcome) -> bool:
         """Return whether ``one`` has more NUMA nodes, or fewer GPUs or NICs near each other."""
