@@ -27,7 +27,7 @@ from numaplace.cli.output.measures import GPU_HEADINGS, gpus_document, gpus_text
 from numaplace.cli.output.table import NOTHING, filled, render_table
 from numaplace.core.explain.evictions import held_by
 from numaplace.core.explain.room import Room, find_room
-from numaplace.core.model.located import kinds_of
+from numaplace.core.model.located import kinds_of, packable_gpus
 from numaplace.core.model.mask import nodes_of, width
 from numaplace.core.model.names import Amounts, PodKey, ResourceName
 from numaplace.core.model.podresources import ids_by_resource
@@ -193,7 +193,8 @@ def _has_room_for_siblings(view: NodeView, found: Misaligned, *, leaving: Sequen
     is_unaligned = view.policy is not None and view.policy.name is PolicyName.NONE and not view.nri
     resources = ids_by_resource(found.container.devices)
     competes = sum(not one.keys().isdisjoint(resources) for one in each) > 1
-    if is_unaligned and competes and found.container.cpus and len(resources) > 1:
+    has_pairs = len(resources) > 1 and not resources.keys().isdisjoint(packable_gpus(view.located))
+    if is_unaligned and competes and has_pairs and found.container.cpus:
         # Another container of the pod may take the GPU or the NIC of the last near pair. This container then
         # gets another pair, possibly on another NUMA node, but its CPUs do not move with it.
         return False
