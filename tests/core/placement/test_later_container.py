@@ -1,9 +1,14 @@
 """A container leaves its pod's later container room on one NUMA node."""
 
+import json
+
 import pytest
 from deciding_node import GPU, VF, DecidingNode
 from numaplace.core.model.pod import Container, ContainerKind, Pod
 from numaplace.core.placement.text import why
+from numaplace.simulate.scenario.load import parse_scenario
+from numaplace.simulate.simulator.run import Simulator
+from servers import node_section
 
 
 def first_of(size, later, kind, *, layout=("G G G G", "G G G G"), **more):
@@ -40,3 +45,39 @@ def test_the_room_counts_more_than_a_nearer_nic():
 )
 def test_otherwise_the_score_decides(later, kind):
     assert first_of(1, later, kind).ids == ("G4",)
+
+
+def first_ids(layout, used, first, later, *, kubelet=None):
+    """Return the devices that ``simulate`` gives the first of two containers under ``spread``."""
+    names = {"G": GPU, "N": VF}
+    held = {names[letter]: ids for letter in names if (ids := [one for one in used.split() if letter in one])}
+    old = {"name": "main", **{name: len(ids) for name, ids in held.items()}}
+    containers = [
+        {"name": "first", "cpu": "500m", "memory": "1Gi", **first},
+        {"name": "later", "cpu": 2, "memory": "1Gi", **later},
+    ]
+    scenario = {
+        "node": node_section(layout, names, vfs=4),
+        "kubelet": {"reservedSystemCPUs": "0", **(kubelet or {})},
+        "placement": {"goal": "spread"},
+        "running": [{"name": "old", "containers": [old], "holds": [{"container": "main", "devices": held}]}],
+        "steps": [{"create": {"name": "new", "containers": containers}}],
+    }
+    parsed = parse_scenario(json.dumps(scenario), source="scenario")
+    result = Simulator(parsed, seed=0).play(parsed.steps[0], number=0)
+    return " ".join(sorted(id_ for held in result.containers[0].devices.values() for id_ in held.ids))
+
+
+@pytest.mark.parametrize(("policy", "expected"), [("none", "G1"), ("static", "G4")])
+def test_no_room_is_left_far_from_the_later_container_s_cpus(policy, expected):
+    kubelet = {"cpuManagerPolicy": policy}
+    assert first_ids(["G G G G"] * 2, "G0 G3 G6", {GPU: 1}, {GPU: 3}, kubelet=kubelet) == expected
+
+
+def test_a_bond_keeps_its_ports():
+    used = "N0.0 N0.1 N1.0 N1.1 N1.2 N1.3 N2.0 N2.1 N3.0 N3.1"
+    assert first_ids(["N N"] * 2, used, {VF: 2}, {VF: 4}) == "N2.2 N3.2"
+
+
+def test_a_numa_node_without_the_later_container_s_nics_is_no_room():
+    assert first_ids(["G G G G N N", "G G G G"], "G0 G1 G2 G4 G5", {GPU: 1}, {GPU: 2, VF: 2}) == "G6"
