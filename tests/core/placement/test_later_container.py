@@ -81,3 +81,8 @@ def test_a_bond_keeps_its_ports():
 
 def test_a_numa_node_without_the_later_container_s_nics_is_no_room():
     assert first_ids(["G G G G N N", "G G G G"], "G0 G1 G2 G4 G5", {GPU: 1}, {GPU: 2, VF: 2}) == "G6"
+
+
+def test_the_nics_are_not_left_to_a_later_container_whose_gpus_stay_together_anyway():
+    layout = ["G G G G N N", "G G G G"]
+    assert first_ids(layout, "G0 G1 G6 G7", {GPU: 1, VF: 1}, {GPU: 2, VF: 1}) == "G2 N0.0"

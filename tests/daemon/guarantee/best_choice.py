@@ -71,7 +71,7 @@ class BestChoice:
             return max(rest.values(), default=0) >= later.get(leading.name, 0)
 
         for ids in _distinct_sets(leading, offer, len(chosen), required=reused.intersection(chosen)):
-            if leaves_room(chosen) and not leaves_room(ids):
+            if leading.is_gpu and leaves_room(chosen) and not leaves_room(ids):
                 continue  # placement.md: "Room for a later container"
             theirs = _costs(leading, ids, held, available=free)
             if any(theirs[name] > costs[name] for name in costs):

@@ -66,7 +66,7 @@ class Judge:
                 # production.md: GPUs are "not split to bring one of them beside a NIC"
                 theirs["GPUs without a near NIC"] = costs["GPUs without a near NIC"]
             if self._first_loses_its_nic(pod, alone, outcome):
-                # placement.md: room for a later container is left only "without bonds, exclusive CPUs"
+                # placement.md: room for a later container is left only "without exclusive CPUs"
                 theirs["NUMA nodes of GPUs"] = costs["NUMA nodes of GPUs"]
             if self._is_farther(pod, alone, outcome):
                 theirs[BUSIEST] = costs[BUSIEST]  # gpudirect.md: a near port comes before a further port
