@@ -352,3 +352,17 @@ async def test_in_a_slow_stream_of_pods_the_streams_end_after_the_next_allocate(
     await served.allocate(["d0"])
     assert await served.watch().read() is aio.EOF
     await leaving
+
+
+@pytest.mark.parametrize(("seconds", "has_left"), [(3, False), (6, True)])
+async def test_the_streams_wait_for_the_allocate_after_a_preference(served, monkeypatch, seconds, has_left):
+    """On a starved node, more than a second passed between both calls, and the pod was rejected."""
+    served.handler.publish("d0", "d1")
+    await served.prefer((["d0", "d1"], [], 1))
+    loop = asyncio.get_running_loop()
+    monkeypatch.setattr(loop, "time", lambda time=loop.time: time() + seconds)
+    leaving = asyncio.create_task(served.service.drain_between_calls(0, AsyncMock(return_value=False)))
+    await asyncio.sleep(0)
+    assert leaving.done() is has_left
+    await served.allocate(["d0"])
+    await leaving

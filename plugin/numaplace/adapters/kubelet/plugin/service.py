@@ -62,6 +62,8 @@ Until then, further calls may already be on their way.
 """
 NO_PODS_SECONDS = 1.0
 """After this long without a call, the kubelet is assumed not to be admitting a burst of pods."""
+ALLOCATE_SECONDS = 5.0
+"""How long a starved node may take from a response to GetPreferredAllocation to the Allocate that follows."""
 LAST_CALL_SECONDS = 12.0
 """How long a stopping server waits for a slow call. The chart's pod has 15 s to terminate."""
 
@@ -170,15 +172,17 @@ class DevicePluginService:
 
         The streams also end after a pause without calls. That pause must be twice as long as the longest
         recent pause, because a shorter one may be only the gap before the next pod. Once ``timeout_seconds``
-        have passed, a pause of ``NO_PODS_SECONDS`` is enough. Waiting for a pause lets a pending call finish,
-        and also the Allocate that follows a GetPreferredAllocation. After ``LAST_CALL_SECONDS``, the streams
-        end in any case.
+        have passed, a pause of ``NO_PODS_SECONDS`` is enough. Waiting for a pause lets a pending call finish.
+        A pause after a GetPreferredAllocation must last ``ALLOCATE_SECONDS``, because that pod's admission is
+        not over. After ``LAST_CALL_SECONDS``, the streams end in any case.
         """
         clock, calls = asyncio.get_running_loop().time, self._calls
         self._divert, began = divert, clock()
         no_pods_seconds = max([NO_PODS_SECONDS, *(2 * one for one in calls.pauses if one < timeout_seconds)])
         while self._divert is divert and (now := clock()) < began + LAST_CALL_SECONDS:
             pause_seconds = no_pods_seconds if now < began + timeout_seconds else NO_PODS_SECONDS
+            if calls.expects_allocate:
+                pause_seconds = max(pause_seconds, ALLOCATE_SECONDS)
             if not calls.count and now - calls.last_ended_at > pause_seconds:
                 break
             await asyncio.sleep(QUIET_SECONDS / 4)
@@ -235,6 +239,7 @@ class DevicePluginService:
                 prefer = self._begin_preference()
                 request = await context.read() or pb.PreferredAllocationRequest()
                 chosen = [await self._prefer_or_fall_back(prefer, one) for one in request.container_requests]
+                self._calls.expects_allocate = True
                 return pb.PreferredAllocationResponse(
                     container_responses=[
                         pb.ContainerPreferredAllocationResponse(deviceIDs=ids) for ids in chosen
@@ -374,11 +379,13 @@ class _CallsInFlight:
     def __init__(self) -> None:
         self.count = 0
         self.last_ended_at = 0.0
+        self.expects_allocate = False
         self.pauses: deque[float] = deque(maxlen=32)
 
     def __enter__(self) -> None:
         self.pauses.append(asyncio.get_running_loop().time() - self.last_ended_at)
         self.count += 1
+        self.expects_allocate = False
 
     def __exit__(self, *_: object) -> None:
         self.count -= 1
