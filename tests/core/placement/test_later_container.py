@@ -79,8 +79,8 @@ def test_a_bond_keeps_its_ports():
     assert first_ids(["N N"] * 2, used, {VF: 2}, {VF: 4}) == "N2.2 N3.2"
 
 
-def test_a_numa_node_without_the_later_container_s_nics_is_no_room():
-    assert first_ids(["G G G G N N", "G G G G"], "G0 G1 G2 G4 G5", {GPU: 1}, {GPU: 2, VF: 2}) == "G6"
+def test_the_later_container_s_gpus_are_not_split_to_bring_one_beside_a_nic():
+    assert first_ids(["G G G G N N", "G G G G"], "G0 G1 G2 G4 G5", {GPU: 1}, {GPU: 2, VF: 2}) == "G3"
 
 
 def test_the_nics_are_not_left_to_a_later_container_whose_gpus_stay_together_anyway():
