@@ -16,7 +16,8 @@ from numaplace.adapters.host.host import parse_cpulist
 TURNS = {"gate": {"serviceAccount": "numaplace/gate"}, "kubelet": {"configFile": CONFIGURATION}}
 """The settings of a daemon that takes turns."""
 
-_NOT_YET = ("unavailable", "kubelet-just-started", "state-unknown")
+_NOT_YET = ("unavailable", "kubelet-just-started", "state-unknown", "policy-unknown", "kubelet-not-tested")
+"""The last two follow a lookup of the kubelet's settings or version that has timed out, until its retry."""
 
 
 def aligned(policy: str) -> KubeletOptions:
