@@ -97,7 +97,7 @@ class Server:
 
     def homes(self) -> Homes:
         """Wait for the pods, and check that the kernel agrees with PodResources."""
-        wait_for(self.node, self.pods.values(), limit_seconds=POD_SECONDS)
+        wait_for(self.node, self.pods.values(), limit_seconds=len(self.pods) * POD_SECONDS)
         found = {}
         for name in self.pods:
             held, bound = self.node.held()[name]["main"], self.node.bound(name)
