@@ -121,7 +121,7 @@ gate:
     existingSecret: ""
     # With existingSecret: the authority's certificate, in PEM.
     caBundle: ""
-  # The number of the gate's pods. With only one worker, set 1: otherwise their disruption budget blocks its drain.
+  # The number of the gate's pods.
   replicas: 2
   # The priority class of the gate's pods. With auto, the chart creates one that ranks above users' pods, and evicts none.
   priorityClassName: auto
